@@ -56,6 +56,7 @@ OTHER_SHELL_LINES = (
     "python3 run.py test",  # CI runs the equivalent of these three.
     "python3 -m venv ",
     "pip install ",
+    "pip list ",
 )
 
 

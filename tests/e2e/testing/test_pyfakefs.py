@@ -6,6 +6,7 @@ import sys
 
 import pytest
 
+from tests.support.documents import Page, blocks
 from tests.support.plugin import Suite
 
 PLUGIN = "-ppyfakefs.pytest_plugin"
@@ -262,12 +263,7 @@ def test_copy_of_a_template_starts_before_pyfakefs(suite: Suite) -> None:
     suite.run(PLUGIN).assert_outcomes(errors=1, passed=1)
 
 
-REMEDY = """
-import pytest
-
-@pytest.fixture(scope="session", autouse=True)
-def cluster(kube32_session{more}): pass
-"""
+[REMEDY] = (block for block in blocks(Page("docs/how-to/mocks.md").text, "python") if block.startswith("# conftest.py"))
 USE_CLUSTER = """
 import os, unittest, pytest
 from pyfakefs.fake_filesystem_unittest import Patcher, TestCase, patchfs
@@ -326,14 +322,15 @@ class TestOneFunction(Base):
 def test_remedy_works_in_each_scope_of_pytest(suite: Suite, clock: str) -> None:
     scopes = {"test_a": "fs", "test_b": "fs_class", "test_c": "fs_module", "test_d": "fs_session"}
     modules = {name: USE_CLUSTER + PYTEST_FORM.format(scope=scope) for name, scope in scopes.items()}
-    suite.write(conftest=REMEDY.format(more=""), **modules)
+    suite.write(conftest=REMEDY, **modules)
     suite.run(PLUGIN, f"-okube32_clock={clock}").assert_outcomes(passed=8)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("more", ["", ", fs_session"], ids=["own-fixture", "fixture-of-pyfakefs"])
 def test_remedy_works_if_the_first_test_has_the_session_scope(suite: Suite, more: str) -> None:
-    suite.write(conftest=REMEDY.format(more=more), test_it=USE_CLUSTER + PYTEST_FORM.format(scope="fs_session"))
+    conftest = REMEDY.replace("(kube32_session)", f"(kube32_session{more})")
+    suite.write(conftest=conftest, test_it=USE_CLUSTER + PYTEST_FORM.format(scope="fs_session"))
     suite.run(PLUGIN).assert_outcomes(passed=2)
 
 
@@ -347,7 +344,7 @@ def test_each_form_of_unittest_is_refused(suite: Suite) -> None:
 
 @pytest.mark.slow
 def test_remedy_works_with_each_form_of_unittest(suite: Suite) -> None:
-    suite.write(conftest=REMEDY.format(more=""), test_it=USE_CLUSTER + UNITTEST_FORMS)
+    suite.write(conftest=REMEDY, test_it=USE_CLUSTER + UNITTEST_FORMS)
     suite.run(PLUGIN).assert_outcomes(passed=4)
 
 

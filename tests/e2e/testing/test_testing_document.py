@@ -71,7 +71,8 @@ def test_code_blocks_of_the_reference_and_the_further_guides_pass(suite: Suite, 
     [settings] = blocks(REFERENCE, "toml")
     suite.settings("[pytest]\n" + re.sub(r'^\[.*\]$|"', "", settings, flags=re.M) + clock)
     pages = Page("docs/how-to/mocks.md").text + Page("docs/how-to/real-time.md").text + REFERENCE
-    program, *tests = blocks(pages, "python")
+    # test_pyfakefs.py runs the conftest.py.
+    program, *tests = (block for block in blocks(pages, "python") if not block.startswith("# conftest.py"))
     suite.write(probe=program, **{f"test_document_{number}": text for number, text in enumerate(tests)})
     shutil.copy(CLONE / "examples/esp32_kubelet.py", suite.home)
     suite.run("-pno:asyncio").assert_outcomes(passed=len(tests), warnings=0)

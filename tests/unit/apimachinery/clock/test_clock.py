@@ -12,7 +12,13 @@ import pytest
 from kube32_sim.apimachinery.clock import ticking, uptime
 from kube32_sim.apimachinery.clock.driver import ClockDriver
 from kube32_sim.apimachinery.clock.real import RealClock
-from kube32_sim.apimachinery.clock.timestamps import MAX_TIME, format_rfc3339, format_rfc3339_micro, parse_time
+from kube32_sim.apimachinery.clock.timestamps import (
+    MAX_TIME,
+    format_http_date,
+    format_rfc3339,
+    format_rfc3339_micro,
+    parse_time,
+)
 from kube32_sim.apimachinery.clock.virtual import EPOCH, VirtualClock
 from kube32_sim.apimachinery.util.crashes import BackgroundTaskError
 from kube32_sim.apimachinery.util.tasks import yield_to_loop
@@ -127,6 +133,10 @@ def test_timestamps_format_and_parse_as_rfc3339() -> None:
     assert parse_time("2026-01-01T02:00:00+02:00") == EPOCH
     with pytest.raises(ValueError, match="nonsense"):
         parse_time("nonsense")
+
+
+def test_http_date_pads_the_day_with_a_zero() -> None:
+    assert format_http_date(EPOCH + 1.5) == "Thu, 01 Jan 2026 00:00:01 GMT"
 
 
 @pytest.mark.parametrize("late", [MAX_TIME + 0.5, 9.3e18, math.inf])
