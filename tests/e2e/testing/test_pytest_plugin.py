@@ -249,6 +249,7 @@ def test_nothing_is_imported():
         "kube32_sim.apimachinery.util",
         "kube32_sim.apimachinery.util.durations",
         "kube32_sim.apimachinery.util.hosts",
+        "kube32_sim.apimachinery.util.fake_files",
         "kube32_sim.apimachinery.util.threads",
         "kube32_sim.apimachinery.util.unmocked",
         "kube32_sim.apimachinery.util.usage_errors",
