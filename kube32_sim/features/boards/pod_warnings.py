@@ -27,7 +27,6 @@ from kube32_sim.kubelet.state.rejection import CAPABILITY_FAILURE
 from kube32_sim.options import Firmware
 from kube32_sim.scheduler.kube32.model import KUBE32
 from kube32_sim.storage.interface import Store
-from kube32_sim.storage.objects import StoredObject
 
 WORKLOAD_APIS = ("apps/v1", "batch/v1")
 OS_LABELS = ("kubernetes.io/os", "beta.kubernetes.io/os")
@@ -229,17 +228,13 @@ class PodWarningHook(KindHook):
 
     def _list_eligible_boards(self, spec: JsonObject) -> list[JsonObject]:
         """Return the first few boards that a pod's nodeName or nodeSelector allows."""
-        nodes = (stored.get_object() for stored in list_allowed_nodes(self._store, spec))
-        return list(islice(filter(reports_free_resources, nodes), MAX_CHECKED_BOARDS))
-
-
-def list_allowed_nodes(store: Store, spec: JsonObject) -> list[StoredObject]:
-    """Return the node that a pod names or, if it names none, the nodes that match its nodeSelector."""
-    if name := spec.get("nodeName"):
-        named = store.get(NODES, name)
-        return [] if named is None else [named]
-    selector = (spec.get("nodeSelector") or {}).items()
-    return [node for node in store.list(NODES) if selector <= node.labels.items()]
+        if name := spec.get("nodeName"):
+            named = self._store.get(NODES, name)
+            nodes = [] if named is None else [named.get_object()]
+            return list(filter(reports_free_resources, nodes))
+        selector = (spec.get("nodeSelector") or {}).items()
+        selected = (stored.get_object() for stored in self._store.list(NODES) if selector <= stored.labels.items())
+        return list(islice(filter(reports_free_resources, selected), MAX_CHECKED_BOARDS))
 
 
 def has_workload_owner(obj: JsonObject) -> bool:

@@ -6,10 +6,11 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterable, Mapping, Sequence
+from typing import NamedTuple
 
 from kube32_sim.apimachinery.group_resources import DAEMONSETS, JOBS, NODES, PODS
-from kube32_sim.apimachinery.meta import get_nested
+from kube32_sim.apimachinery.meta import get_labels, get_name, get_nested
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.terminal import format_names
@@ -18,8 +19,8 @@ from kube32_sim.apis.kube32 import modules
 from kube32_sim.apiserver.admission.plugins.pod_security import POD_TEMPLATE_PATHS
 from kube32_sim.apiserver.registry.write import KindHook, Write
 from kube32_sim.features.boards.hints import get_linux_option, uses_hardware
-from kube32_sim.features.boards.pod_warnings import has_workload_owner, list_allowed_nodes
-from kube32_sim.features.strict.fields import FIELDS, POD_SPEC, Field, When, find_fields, select_fields
+from kube32_sim.features.boards.pod_warnings import has_workload_owner
+from kube32_sim.features.strict.fields import FIELDS, POD_SPEC, When, find_fields, select_fields
 from kube32_sim.storage.interface import Store
 
 MAX_NAMED_FIELDS = 10  # in one warning
@@ -47,66 +48,89 @@ class FieldWarningHook(KindHook):
         write.scheduling_group = get_nested(pod, "spec.schedulingGroup")
 
     async def commit(self, write: Write) -> None:
-        is_pod = write.request.resource_type.group_resource == PODS
-        if write.request.subresource or (is_pod and has_workload_owner(write.obj)):
-            return
-        found = self._describe_fields(write, write.obj)
-        if not found:
-            return
-        # The old object is judged by its own image and nodes, because a change to those can make a field matter.
-        known = {} if write.old is None else self._describe_fields(write, write.old)
-        paths_by_message = defaultdict(list)
-        for path, message in found.items():
-            if path not in known:
-                paths_by_message[message].append(path)
-        for message, paths in paths_by_message.items():
-            warning = f"{format_names(paths, MAX_NAMED_FIELDS)}: {message}"
-            if warning not in write.warnings:  # A commit is repeated after a conflict with another replica.
-                write.warnings.append(warning)
-
-    def _describe_fields(self, write: Write, obj: JsonObject) -> dict[str, str]:
-        """Return the message about each field of the write's old or new object that deserves one, by its path."""
         resource = write.request.resource_type.group_resource
+        if write.request.subresource or (resource == PODS and has_workload_owner(write.obj)):
+            return
+        check = FieldCheck(self._store, strict=write.request.strict, scheduler=self._scheduler)
+        messages = check.describe_fields(resource, write.obj, scheduling_group=write.scheduling_group)
+        if messages and write.old is not None:
+            # The old object is judged by its own image and nodes, because a change to those can make a field matter.
+            for path in check.describe_fields(resource, write.old):
+                messages.pop(path, None)
+        # A commit is repeated after a conflict with another replica.
+        write.warnings += [warning for warning in format_warnings(messages) if warning not in write.warnings]
+
+
+class FieldCheck(NamedTuple):
+    """The facts about a cluster that decide which fields get a warning.
+
+    `nodes` are the cluster's nodes, or the store that holds them.
+    """
+
+    nodes: Store | Sequence[JsonObject]
+    strict: bool
+    scheduler: str | None
+
+    def describe_fields(
+        self, resource: GroupResource, obj: JsonObject, *, scheduling_group: object = None
+    ) -> dict[str, str]:
+        """Return a message for each field of a valid, defaulted object that deserves a warning, by its path.
+
+        `scheduling_group` is that field of the pod spec as its author wrote it, because defaulting drops it.
+        """
         if (pod := _get_pod(resource, obj)) is not None:
-            return self._describe_pod_fields(write, pod)
+            return self._describe_pod_fields(resource, pod, scheduling_group)
         return {
             path: f"{field.effect}; {field.remedy}"
             for path, field in find_fields(obj, _OBJECT_FIELDS[resource])
-            if field.when is When.ALWAYS or write.request.strict
+            if field.when is When.ALWAYS or self.strict
         }
 
-    def _describe_pod_fields(self, write: Write, pod: JsonObject) -> dict[str, str]:
-        resource = write.request.resource_type.group_resource
-        spec = {**pod["spec"], "schedulingGroup": write.scheduling_group}
-        found = list(find_pod_fields(spec, "spec." if resource == PODS else "spec.template.spec."))
-        if not found:
-            return {}
-        runs_module = _runs_module(pod, strict=write.request.strict)
-        found = [(path, field) for path, field in found if field.when is When.ALWAYS or runs_module]
-        needs_board = runs_module or uses_hardware(spec)
+    def _describe_pod_fields(
+        self, resource: GroupResource, pod: JsonObject, scheduling_group: object
+    ) -> dict[str, str]:
+        # A board runs only the first container, but grants the hardware of all.
+        first, *others = pod["spec"]["containers"]
+        containers = [first, *({"name": other.get("name"), "resources": other.get("resources")} for other in others)]
+        spec = {**pod["spec"], "containers": containers, "schedulingGroup": scheduling_group}
         if resource in (DAEMONSETS, JOBS):
             spec["nodeName"] = None  # kube32's controllers drop it.
+        found = list(find_fields(spec, _POD_FIELDS, "spec." if resource == PODS else "spec.template.spec."))
+        if not found:
+            return {}
+        runs_module = self._runs_module(pod)
+        found = [(path, field) for path, field in found if field.when is When.ALWAYS or runs_module]
+        needs_board = runs_module or uses_hardware(spec)
         if not found or not self._is_meant_for_board(spec, needs_board=needs_board):
             return {}
-        alternative = "" if needs_board else f", or use {get_linux_option(self._scheduler)} for Linux nodes"
+        alternative = "" if needs_board else f", or use {get_linux_option(self.scheduler)} for Linux nodes"
         return {path: f"{field.effect}; {field.remedy}{alternative}" for path, field in found}
+
+    def _runs_module(self, pod: JsonObject) -> bool:
+        """Return whether a pod's image is a module. Without strict mode, only `wasm://` tells it from a placeholder."""
+        if modules.get_image(pod).startswith("wasm://"):
+            return True
+        return self.strict and modules.find_module_source(pod).kind != "missing"
 
     def _is_meant_for_board(self, spec: JsonObject, *, needs_board: bool) -> bool:
         """Return whether a pod allows only boards or, if it `needs_board`, at least one.
 
         If its `nodeName` or `nodeSelector` allows no node yet, all nodes count. An empty fleet counts as boards.
         """
-        nodes = list_allowed_nodes(self._store, spec) or self._store.list(NODES)
-        are_boards = [node.summarize(reports_free_resources) for node in nodes]
+        if isinstance(self.nodes, Sequence):
+            nodes = list(map(_summarize_node, self.nodes))
+        else:
+            nodes = [stored.summarize(_summarize_node) for stored in self.nodes.list_unordered(NODES)]
+        are_boards = [node.is_board for node in _select_nodes(nodes, spec) or nodes]
         return all(are_boards) or (needs_board and any(are_boards))
 
 
-def find_pod_fields(spec: JsonObject, prefix: str = "") -> Iterator[tuple[str, Field]]:
-    """Yield the path and the entry of each field of a valid pod spec that could get a warning, on some fleet."""
-    # A board runs only the first container, but grants the hardware of all.
-    first, *others = spec["containers"]
-    containers = [first, *({"name": other.get("name"), "resources": other.get("resources")} for other in others)]
-    return find_fields({**spec, "containers": containers}, _POD_FIELDS, prefix)
+def format_warnings(messages: Mapping[str, str]) -> list[str]:
+    """Return one warning for each distinct message, which names all the paths that have it."""
+    paths = defaultdict(list)
+    for path, message in messages.items():
+        paths[message].append(path)
+    return [f"{format_names(names, MAX_NAMED_FIELDS)}: {message}" for message, names in paths.items()]
 
 
 def _get_pod(resource: GroupResource, obj: JsonObject) -> JsonObject | None:
@@ -116,8 +140,19 @@ def _get_pod(resource: GroupResource, obj: JsonObject) -> JsonObject | None:
     return get_nested(obj, "spec.template") if resource in POD_TEMPLATE_PATHS else None
 
 
-def _runs_module(pod: JsonObject, *, strict: bool) -> bool:
-    """Return whether a pod's image is a module. Without strict mode, only `wasm://` tells it from a placeholder."""
-    if modules.get_image(pod).startswith("wasm://"):
-        return True
-    return strict and modules.find_module_source(pod).kind != "missing"
+class _Node(NamedTuple):
+    name: str
+    labels: Mapping[str, str]
+    is_board: bool
+
+
+def _summarize_node(node: JsonObject) -> _Node:
+    return _Node(get_name(node), get_labels(node), reports_free_resources(node))
+
+
+def _select_nodes(nodes: Iterable[_Node], spec: JsonObject) -> list[_Node]:
+    """Return the node that a pod names or, if it names none, the nodes that match its nodeSelector."""
+    if name := spec.get("nodeName"):
+        return [node for node in nodes if node.name == name]
+    selector = (spec.get("nodeSelector") or {}).items()
+    return [node for node in nodes if selector <= node.labels.items()]

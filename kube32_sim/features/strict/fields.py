@@ -97,7 +97,11 @@ def _resolve_alias(resource: str) -> str:
 
 def _find_denied_ingress(spec: JsonObject) -> list[str]:
     """Return `ingress` if a defaulted NetworkPolicy would deny an incoming call. Without rules, it denies all."""
-    allows_all = any(not rule.get("from") and not rule.get("ports") for rule in spec.get("ingress") or ())
+    any_address = {"ipBlock": {"cidr": "0.0.0.0/0"}}  # Boards have only IPv4.
+    allows_all = any(
+        not rule.get("ports") and (not rule.get("from") or any_address in rule["from"])
+        for rule in spec.get("ingress") or ()
+    )
     return ["ingress"] if "Ingress" in spec.get("policyTypes", ()) and not allows_all else []
 
 
@@ -144,11 +148,10 @@ _NAME_LOOKUP = Field(
     "call a Service or an IP address",
 )
 _HOST_NAME = Field("a board gives a pod no host name", When.WITH_MODULE, "pass a name in env")
-_FILE_ACCESS = Field(
-    "a board lets a module read and write its whole claim, by relative paths",
-    When.WITH_MODULE,
-    "remove the field, and choose the files in the module",
+_MOUNT_OPTION = Field(
+    "a board ignores volume mounts", When.WITH_MODULE, "remove the field, and open a claim's files by relative paths"
 )
+_READ_ONLY_CLAIM = Field("a board always lets a module write to its claim", When.WITH_MODULE, "remove the field")
 _UNUSED_BY_MODULE = Field("a board ignores this field", When.WITH_MODULE, "remove it")
 
 _IMMUTABLE = Field("kube32 still accepts changes to this object", When.WITH_STRICT, "leave the field out").unless(False)
@@ -182,7 +185,7 @@ _VOLUME: Table = {
     SD_SOURCE: READ,
     "name": READ,
     "nfs": _SKIPPED_VOLUME,
-    "persistentVolumeClaim": {"claimName": READ, "readOnly": _FILE_ACCESS.unless(False)},
+    "persistentVolumeClaim": {"claimName": READ, "readOnly": _READ_ONLY_CLAIM.unless(False)},
     "photonPersistentDisk": _SKIPPED_VOLUME,
     "portworxVolume": _SKIPPED_VOLUME,
     "projected": _SKIPPED_VOLUME,
@@ -240,17 +243,17 @@ _CONTAINER: Table = {
     "terminationMessagePath": IGNORED,
     "terminationMessagePolicy": _UNUSED_BY_MODULE.unless("File"),
     "tty": IGNORED,
-    "volumeDevices": _FILE_ACCESS,
+    "volumeDevices": _UNUSED_BY_MODULE,
     "volumeMounts": {
         "mountPath": IGNORED,
         "mountPropagation": IGNORED,
         "name": IGNORED,
-        "readOnly": _FILE_ACCESS.unless(False),
+        "readOnly": _MOUNT_OPTION.unless(False),
         "recursiveReadOnly": IGNORED,
-        "subPath": _FILE_ACCESS,
-        "subPathExpr": _FILE_ACCESS,
+        "subPath": _MOUNT_OPTION,
+        "subPathExpr": _MOUNT_OPTION,
     },
-    "workingDir": _FILE_ACCESS,
+    "workingDir": _UNUSED_BY_MODULE,
 }
 
 POD_SPEC: Table = {

@@ -76,6 +76,17 @@ async def test_plain_pod_needs_no_copy_of_the_cluster(cardputer: Engine, monkeyp
     assert status["placements"][0]["node"] == "cardputer-0"
 
 
+async def test_field_that_a_board_ignores_is_named_both_ways(
+    cardputer: Engine, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    pod = build_pod("named", "10Ki")
+    pod["spec"]["hostname"] = "meter"
+    (warning,) = await preview_both_ways(cardputer, pod)
+    assert "spec.hostname: " in warning
+    monkeypatch.delattr(resource, "open_copy")
+    assert (await preview(cardputer, pods=[pod]))["warnings"] == [warning]
+
+
 def preview_file_both_ways(preview_files, existing: list[JsonObject], pod: JsonObject):
     """Assert that an unrelated object does not change the output for a cluster in a file, and return the result."""
     manifest = objects.with_kind("Pod", pod)

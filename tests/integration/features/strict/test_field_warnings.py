@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from base64 import b64encode
 from copy import deepcopy
 from typing import Any
@@ -225,7 +226,7 @@ async def test_ingress_gets_a_warning_only_about_tls(api):
     path = f"{NETWORKING}/ingresses"
     assert list_warnings(await api("POST", path, {"metadata": {"name": "web"}, "spec": spec})) == []
     assert list_warnings(await api.merge_patch(f"{path}/web", {"spec": {"tls": [{"secretName": "web"}]}})) == [
-        "spec.tls: a real board serves an Ingress only over plain HTTP; end TLS in a proxy in front of it"
+        "spec.tls: a real board serves an Ingress only over plain HTTP; terminate TLS in a proxy in front of it"
     ]
 
 
@@ -237,6 +238,8 @@ async def test_ingress_gets_a_warning_only_about_tls(api):
         ({"ingress": [{"from": [{"podSelector": {}}]}]}, ["spec.ingress"]),
         ({"ingress": [{"ports": [{"port": 80}]}]}, ["spec.ingress"]),
         ({"egress": [{}]}, ["spec.ingress"]),  # The default of policyTypes always has Ingress.
+        ({"ingress": [{"from": [{"ipBlock": {"cidr": "0.0.0.0/0", "except": ["10.0.0.0/8"]}}]}]}, ["spec.ingress"]),
+        ({"ingress": [{"from": [{"ipBlock": {"cidr": "0.0.0.0/0"}}]}]}, []),
         ({"ingress": [{}]}, []),
         ({"ingress": [{"ports": [{"port": 80}]}, {"from": [], "ports": []}]}, []),
         ({"policyTypes": ["Egress"], "egress": [{"ports": [{"port": 80}]}]}, []),
@@ -300,7 +303,9 @@ async def test_fields_with_one_remedy_share_a_warning(api):
         "spec.containers[c].restartPolicy, spec.containers[c].restartPolicyRules: "
         "a board restarts a container only by its pod's policy; set that policy instead"
     ]
-    assert list_named_fields(await api("POST", PODS, build_pod(name="q", restartPolicy="OnFailure"))) == []
+    corrected = await api("POST", PODS, build_pod(name="q", restartPolicy="OnFailure"))
+    assert corrected.status == 201
+    assert "restartPolicy" not in corrected.header("Warning")
 
 
 async def test_probe_without_a_handler_gets_one_warning(api):
@@ -394,14 +399,19 @@ async def test_object_that_is_sent_back_or_labeled_gets_no_warning(api, kind):
     assert list_warnings(await api.merge_patch(path, {"metadata": {"labels": {"a": "b"}}})) == []
 
 
-async def test_only_the_first_server_side_apply_gets_the_warnings(api):
-    pod = build_pod(ECHO, beside_requests({GPIO: "1"}), **POD_FIELDS["schedulingGroup"])
-    request = ("PATCH", f"{PODS}/p?fieldManager=test", pod)
-    assert list_named_fields(await api(*request, Content_Type="application/apply-patch+yaml")) == [
-        f"spec.containers[c].resources.limits[{GPIO}]",
-        "spec.schedulingGroup",
-    ]
+async def test_only_the_first_server_side_apply_gets_the_warning(api):
+    request = ("PATCH", f"{PODS}/p?fieldManager=test", build_pod(ECHO, beside_requests({GPIO: "1"})))
+    first = await api(*request, Content_Type="application/apply-patch+yaml")
+    assert list_named_fields(first) == [f"spec.containers[c].resources.limits[{GPIO}]"]
     assert list_named_fields(await api(*request, Content_Type="application/apply-patch+yaml")) == []
+
+
+async def test_patch_gets_a_warning_about_a_field_that_defaulting_drops(api):
+    await api("POST", DEPLOYMENTS, build_deployment(build_pod()))
+    response = await api.merge_patch(
+        f"{DEPLOYMENTS}/d", {"spec": {"template": {"spec": POD_FIELDS["schedulingGroup"]}}}
+    )
+    assert list_named_fields(response) == ["spec.template.spec.schedulingGroup"]
 
 
 async def test_update_names_only_the_volume_that_it_adds(api):
@@ -517,7 +527,7 @@ def test_handle_gets_the_warning_from_create_apply_and_patch():
         assert warning.startswith("deployment/d: spec.template.spec.volumes[settings].configMap: ")
 
 
-# Kestrel previews bare pods without a copy of the cluster, unless it would miss a warning.
+# Kestrel previews bare pods without a copy of the cluster, and so without the hook.
 @pytest.mark.parametrize("cluster", [{}, {"profile": "kestrel"}], ids=["kube32", "kestrel"], indirect=True)
 @pytest.mark.parametrize(
     ("spec", "field"),
@@ -533,3 +543,12 @@ async def test_preview_shows_the_warning_and_places_the_pod(api, spec, field):
     (warning,) = status["warnings"]
     assert warning.startswith(f"Pod/p: {field}: ")
     assert status["placements"][0]["node"]
+
+
+@pytest.mark.parametrize("profile", ["kube32", "kestrel"])
+def test_preview_of_a_file_keeps_its_exit_code(tmp_path, run_cli, profile):
+    pod = build_pod("app:1", {"resources": {"limits": {"memory": "16Ki"}}}, volumes=[{"name": "cache"}])
+    (tmp_path / "pod.json").write_text(json.dumps(pod))
+    result = run_cli("preview", "-f", tmp_path / "pod.json", "--nodes", "2", "--profile", profile)
+    assert result.exit_code == 0
+    assert "spec.volumes[cache].emptyDir: " in result.stderr

@@ -209,18 +209,18 @@ def _admit(
     texts += describe_preferences(list_preferences(pod["spec"]))
     if lenient:
         # A late import saves about 300 ms for previews of files.
-        from kube32_sim.features.strict.field_warnings import find_pod_fields
+        from kube32_sim.features.strict.field_warnings import FieldCheck, format_warnings
         from kube32_sim.features.strict.ignored_fields import WarningRules
         from kube32_sim.features.strict.warnings import add_board_warning
 
         if len(pod["spec"]["containers"]) > 1:  # A board runs only the first.
             return None
-        # Whether these fields get a warning depends on the nodes. Defaulting has dropped `schedulingGroup`.
-        if any(find_pod_fields(pod["spec"])) or get_nested(manifest.obj, "spec.schedulingGroup"):
-            return None
         # Only the copy can tell whether a board could load a module that is not built in.
         if get_image(pod).startswith("wasm://") and find_module_source(pod).kind != "embedded":
             return None
+        check = FieldCheck(state.nodes, strict=state.is_strict, scheduler=KestrelAlgorithm.name)
+        group = get_nested(manifest.obj, "spec.schedulingGroup")
+        texts += format_warnings(check.describe_fields(POD.group_resource, pod, scheduling_group=group))
         rules = WarningRules(KestrelAlgorithm, strict=state.is_strict)
         texts = add_board_warning(texts, "create", POD, manifest.obj, pod, blobs=None, rules=rules)
     for text in texts:
