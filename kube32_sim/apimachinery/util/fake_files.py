@@ -9,8 +9,10 @@ import sys
 # The remedy must work whatever the scope of pyfakefs is. Listing `kube32` first does not help under `fs_module`.
 PYFAKEFS_REFUSAL = (
     "kube32-sim cannot start a cluster while pyfakefs is active, because it needs real files. Start the cluster "
-    "before pyfakefs. In pytest, use kube32_session, and make it the first argument of an autouse fixture with "
-    'scope="session" in your top-level conftest.py. If such a fixture already starts pyfakefs, add it to that one.'
+    "before pyfakefs. In pytest, let the test use kube32_session as its cluster, and also make that the first "
+    'argument of an autouse fixture with scope="session" in your top-level conftest.py. If such a fixture already '
+    'starts pyfakefs, add it to that one. For a cluster per test, see "Keep a fake file system" in the guide '
+    '"Replace a mocked client".'
 )
 
 
