@@ -23,8 +23,8 @@ from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apiserver.authentication.authenticator import read_tokens, select_kubeconfig_token
 from kube32_sim.apiserver.authentication.client_certificates import configure_tls, trust_client_ca
 from kube32_sim.apiserver.authentication.credentials import Credentials
-from kube32_sim.apiserver.server import tls
 from kube32_sim.apiserver.server.exposure import warn_if_world_readable
+from kube32_sim.apiserver.server.tls import create_self_signed_context, load_context_from_files
 from kube32_sim.cluster.credentials import (
     ensure_admin_token,
     ensure_ca,
@@ -191,12 +191,12 @@ async def _load_tokens(options: ServeOptions, store: Store) -> tuple[dict[bytes,
 async def _build_server_tls(options: ServeOptions, store: Store) -> tuple[ssl.SSLContext | None, bytes | None]:
     """Return the server's TLS context and the PEM certificate that clients trust. Both are None without TLS."""
     if options.tls_cert is not None and options.tls_key is not None:
-        context, ca = tls.load_context_from_files(options.tls_cert, options.tls_key)
+        context, ca = load_context_from_files(options.tls_cert, options.tls_key)
     elif options.requires_authentication:  # kubectl sends a token only over TLS.
         # Clients validate certificates against real time, so do not use the virtual clock.
         now = RealClock().now()
         authority = await ensure_ca(store, now)
-        context, ca = tls.create_self_signed_context(
+        context, ca = create_self_signed_context(
             list_certificate_hosts(options.host, options.allowed_hosts), now, authority
         )
     else:

@@ -446,6 +446,8 @@ def kube32_factory(
     A call fails the test while pyfakefs is active.
     """
     cleanup = ExitStack()
+    if not is_pyfakefs_active():
+        tmp_path_factory.getbasetemp()  # Create it before the test can mock `os.getuid` or `tempfile`.
 
     def start(**options: Any) -> Kube32:
         cluster = _start_cluster(request, [options, *_read_marker_options(request)], tmp_path_factory)

@@ -353,3 +353,19 @@ def test_default_user_is_not_empty_and_has_no_token(suite: Suite) -> None:
         """
     )
     suite.run().assert_outcomes(passed=2)
+
+
+def test_factory_works_under_a_mock_of_the_temporary_directory(suite: Suite, monkeypatch: pytest.MonkeyPatch) -> None:
+    tests = """
+        from unittest.mock import patch
+
+        def test_it(kube32_factory):
+            with patch("tempfile.gettempdir", return_value="/nonexistent"):
+                assert kube32_factory().list("nodes")
+    """
+    # Without --basetemp, pytest looks up the system's directory when a fixture first needs its own.
+    conftest = "def pytest_cmdline_main(config): config.option.basetemp = None"
+    monkeypatch.delenv("PYTEST_DEBUG_TEMPROOT")
+    monkeypatch.setenv("TMPDIR", str(suite.home))
+    suite.write(conftest=conftest, test_it=tests)
+    suite.run().assert_outcomes(passed=1)

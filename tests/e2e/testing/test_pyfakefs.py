@@ -223,6 +223,20 @@ def test_refusal_does_not_import_the_simulator(suite: Suite) -> None:
 
 
 @pytest.mark.slow
+def test_later_clusters_work_after_a_plain_cluster_was_imported_and_refused(suite: Suite) -> None:
+    tests = """
+        import pytest
+
+        def test_it(fs):
+            from kube32_sim import Cluster
+            with pytest.raises(RuntimeError, match="pyfakefs is active"), Cluster():
+                pass
+    """
+    suite.write(test_a=tests, test_b=LATER_TLS)
+    suite.run(PLUGIN).assert_outcomes(passed=3)
+
+
+@pytest.mark.slow
 def test_factory_works_while_the_test_pauses_pyfakefs(suite: Suite) -> None:
     tests = """
         def test_it(fs, kube32_factory):

@@ -235,7 +235,7 @@ async def test_certificate_for_wildcard_host_covers_hostname_and_local_ips(monke
         chains.append(issue_server_certificate(hosts, now, authority)[0])
         return original(hosts, now, authority)
 
-    monkeypatch.setattr(tls, "create_self_signed_context", recording_context)
+    monkeypatch.setattr("kube32_sim.cluster.dependencies.create_self_signed_context", recording_context)
     options = ServeOptions(host="0.0.0.0", port=0, nodes=0, controllers="none", tls_self_signed=True)
     async with Engine(options) as cluster:
         assert cluster.url == f"https://0.0.0.0:{cluster.port}"
