@@ -239,7 +239,8 @@ class PodWarningHook(KindHook):
 
 def has_workload_owner(obj: JsonObject) -> bool:
     """Return whether an object belongs to a built-in workload, whose controller has made it from a template."""
-    return any(owner["apiVersion"] in WORKLOAD_APIS for owner in obj["metadata"].get("ownerReferences") or ())
+    owners = obj["metadata"].get("ownerReferences")
+    return bool(owners) and any(owner["apiVersion"] in WORKLOAD_APIS for owner in owners)
 
 
 def _list_resources(spec: JsonObject) -> list[tuple[str, str]]:

@@ -37,23 +37,26 @@ class FieldWarningHook(KindHook):
     """
 
     def __init__(self, store: Store, *, scheduler: str | None) -> None:
-        self._store = store
-        self._scheduler = scheduler
+        self._check = FieldCheck(store, strict=False, scheduler=scheduler)
+        self._strict_check = FieldCheck(store, strict=True, scheduler=scheduler)
 
     def applies_to(self, resource_type: ResourceType) -> bool:
         return resource_type.group_resource in FIELDS
 
     def prepare(self, write: Write) -> None:
         pod = _get_pod(write.request.resource_type.group_resource, write.obj)
-        write.scheduling_group = get_nested(pod, "spec.schedulingGroup")
+        if pod and (spec := pod.get("spec")):
+            write.scheduling_group = spec.get("schedulingGroup")
 
     async def commit(self, write: Write) -> None:
         resource = write.request.resource_type.group_resource
         if write.request.subresource or (resource == PODS and has_workload_owner(write.obj)):
             return
-        check = FieldCheck(self._store, strict=write.request.strict, scheduler=self._scheduler)
+        check = self._strict_check if write.request.strict else self._check
         messages = check.describe_fields(resource, write.obj, scheduling_group=write.scheduling_group)
-        if messages and write.old is not None:
+        if not messages:
+            return
+        if write.old is not None:
             # The old object is judged by its own image and nodes, because a change to those can make a field matter.
             for path in check.describe_fields(resource, write.old):
                 messages.pop(path, None)
@@ -89,22 +92,23 @@ class FieldCheck(NamedTuple):
     def _describe_pod_fields(
         self, resource: GroupResource, pod: JsonObject, scheduling_group: object
     ) -> dict[str, str]:
-        # A board runs only the first container, but grants the hardware of all.
-        first, *others = pod["spec"]["containers"]
-        containers = [first, *({"name": other.get("name"), "resources": other.get("resources")} for other in others)]
-        spec = {**pod["spec"], "containers": containers, "schedulingGroup": scheduling_group}
-        if resource in (DAEMONSETS, JOBS):
-            spec["nodeName"] = None  # kube32's controllers drop it.
-        found = list(find_fields(spec, _POD_FIELDS, "spec." if resource == PODS else "spec.template.spec."))
+        spec = {**pod["spec"], "schedulingGroup": scheduling_group}
+        if len(spec["containers"]) > 1:  # A board runs only the first container, but grants the hardware of all.
+            first, *others = spec["containers"]
+            spec["containers"] = [first, *({key: other.get(key) for key in ("name", "resources")} for other in others)]
+        found = find_fields(spec, _POD_FIELDS)
         if not found:
             return {}
         runs_module = self._runs_module(pod)
         found = [(path, field) for path, field in found if field.when is When.ALWAYS or runs_module]
         needs_board = runs_module or uses_hardware(spec)
+        if resource in (DAEMONSETS, JOBS):
+            spec["nodeName"] = None  # kube32's controllers drop it.
         if not found or not self._is_meant_for_board(spec, needs_board=needs_board):
             return {}
         alternative = "" if needs_board else f", or use {get_linux_option(self.scheduler)} for Linux nodes"
-        return {path: f"{field.effect}; {field.remedy}{alternative}" for path, field in found}
+        prefix = "spec." if resource == PODS else "spec.template.spec."
+        return {prefix + path: f"{field.effect}; {field.remedy}{alternative}" for path, field in found}
 
     def _runs_module(self, pod: JsonObject) -> bool:
         """Return whether a pod's image is a module. Without strict mode, only `wasm://` tells it from a placeholder."""

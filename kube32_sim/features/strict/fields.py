@@ -15,7 +15,7 @@ An entry stands for everything below it, unless it is a table of its own. The ta
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Mapping
 from enum import Enum, auto
 from typing import Any, NamedTuple, TypeAlias
 
@@ -79,16 +79,14 @@ Table: TypeAlias = Mapping[str, "Field | Table"]
 
 def _find_unrequested_hardware(resources: JsonObject) -> list[str]:
     """Return the limits on a board's hardware that are missing from a container's requests, if it has any."""
-    requested = {_resolve_alias(name) for name in resources.get("requests") or ()}
-    return [
-        f"limits[{name}]"
-        for name, amount in resources["limits"].items()
-        if requested
-        and name.startswith(BOARD_DOMAINS)
-        and _resolve_alias(name) not in requested
-        and parse_amount(amount) > 0
-        and not is_misspelled_resource(name)  # That has a warning of its own.
-    ]
+    paths = []
+    for name, amount in resources["limits"].items():
+        # A misspelled resource has a warning of its own.
+        if name.startswith(BOARD_DOMAINS) and parse_amount(amount) > 0 and not is_misspelled_resource(name):
+            requested = set(map(_resolve_alias, resources.get("requests") or ()))
+            if requested and _resolve_alias(name) not in requested:
+                paths.append(f"limits[{name}]")
+    return paths
 
 
 def _resolve_alias(resource: str) -> str:
@@ -416,31 +414,34 @@ def select_fields(table: Table, *times: When) -> Table:
     return selected
 
 
-def find_fields(
-    obj: Any, table: Table, prefix: str = "", *, skip_defaults: bool = False
-) -> Iterator[tuple[str, Field]]:
-    """Yield the path and the entry of each field of `table` that has more than a harmless value in `obj`.
+def find_fields(obj: Any, table: Table, *, skip_defaults: bool = False) -> list[tuple[str, Field]]:
+    """Return the path and the entry of each field of `table` that has more than a harmless value in `obj`.
 
     A path identifies an item of a list by its key, as in `spec.volumes[settings].configMap`, so it stays the same if
     the items move. `obj` may be part of a patch, or malformed, unless the table has an entry with `find`.
     """
-    for name, value in obj.items() if isinstance(obj, dict) else ():
-        entry = table.get(name)
-        if entry is None or value is None:
+    found: list[tuple[str, Field]] = []
+    if not isinstance(obj, dict):
+        return found
+    # Every new pod comes here, and most have nothing to report. So skip other fields quickly, and build paths late.
+    for name in filter(table.__contains__, obj):
+        entry, value = table[name], obj[name]
+        if value is None:
             continue
         if not isinstance(entry, Field):
-            for key, item in _list_items(value):
-                yield from find_fields(item, entry, f"{prefix}{name}{key}.", skip_defaults=skip_defaults)
+            is_list = isinstance(value, list)
+            for item in value if is_list else (value,):
+                for path, field in find_fields(item, entry, skip_defaults=skip_defaults):
+                    key = f"[{_get_key(item)}]" if is_list else ""
+                    found.append((f"{name}{key}.{path}", field))
         elif entry.find is not None:
-            yield from ((prefix + path, entry) for path in entry.find(obj))
+            for path in entry.find(obj):
+                found.append((path, entry))
         elif value not in entry.harmless and not (skip_defaults and value == entry.default):
-            yield prefix + name, entry
+            found.append((name, entry))
+    return found
 
 
-def _list_items(value: Any) -> list[tuple[str, Any]]:
-    """Return a list's items, each with its key in brackets. Any other value is one item without a key."""
-    if not isinstance(value, list):
-        return [("", value)]
-    # One volume can have several mounts, and a Service's only port needs no name.
-    items = (item for item in value if isinstance(item, dict))
-    return [(f"[{item.get('mountPath') or item.get('name') or item.get('port')}]", item) for item in items]
+def _get_key(item: JsonObject) -> object:
+    """Return what identifies an item of a list. A volume can have several mounts, and a Service's only port no name."""
+    return item.get("mountPath") or item.get("name") or item.get("port")
