@@ -24,11 +24,13 @@ def check_replaceable(path: Path, check_content: ContentCheck) -> None:
 
     Call this before replacing or deleting any path that the user has chosen.
     """
+    # A path such as `missing/../notes.txt` does not exist as it is written, but the file that it resolves to may.
+    target = Path(os.path.realpath(path))
     problem = None
-    if kind := describe_special_file(path):
+    if kind := describe_special_file(path) or describe_special_file(target):
         problem = f"is {kind}"
-    elif path.exists() and path.stat().st_size:
-        with path.open("rb") as stream:
+    elif target.exists() and target.stat().st_size:
+        with target.open("rb") as stream:
             problem = check_content(stream)
     if problem:
         raise ForeignFileError(f"{path} {problem} and will not be overwritten")
@@ -44,7 +46,7 @@ def open_atomically(
     the disk first.
 
     Raises:
-        ForeignFileError: The existing file is not ours. See `check_replaceable`.
+        ForeignFileError: The file that exists before or after the block is not ours. See `check_replaceable`.
     """
     check_replaceable(path, check_content)
     path = Path(os.path.realpath(path))
@@ -57,6 +59,7 @@ def open_atomically(
                 os.fsync(stream.fileno())
         if is_executable:
             os.chmod(temporary, 0o755)
+        check_replaceable(path, check_content)  # Another program may have written the file while the block ran.
         os.replace(temporary, path)
     except BaseException:
         os.unlink(temporary)

@@ -36,16 +36,17 @@ def run(parsed: argparse.Namespace) -> int:
     directory = (parsed.bin_dir or _choose_directory(commands)).absolute()
     try:
         for name in commands:
-            if (directory / name).is_symlink():  # Its target may be where the real program belongs.
+            # A link's target may be where the real program belongs.
+            if Path(os.path.realpath(directory), name).is_symlink():
                 raise ForeignFileError(f"{directory / name} is a link and will not be overwritten")
             check_replaceable(directory / name, _check_script)
+        directory.mkdir(parents=True, exist_ok=True)
+        for name, command in commands.items():
+            # Another test run may be starting the script, so it must never be incomplete.
+            with open_atomically(directory / name, _check_script, is_executable=True) as file:
+                file.write(os.fsencode(f"{HEADER}{command}\n"))
     except ForeignFileError as error:
         raise CommandError(f"{error}; choose an empty directory with --bin-dir") from None
-    directory.mkdir(parents=True, exist_ok=True)
-    for name, command in commands.items():
-        # Another test run may be starting the script, so it must never be incomplete.
-        with open_atomically(directory / name, _check_script, is_executable=True) as file:
-            file.write(os.fsencode(f"{HEADER}{command}\n"))
     print(directory)
     return 0
 

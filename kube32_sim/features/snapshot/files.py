@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gzip
+import os
 import re
 import sys
 import zlib
@@ -104,8 +105,9 @@ def _refuse_database(path: Path) -> None:
 
     The files next to a database may be in use while they are empty or missing.
     """
-    database = Path(re.sub(r"-(wal|shm|journal)$", "", str(path)))
-    for candidate, relation in ((path, "is"), (database, "is part of")):
+    target = Path(os.path.realpath(path))
+    database = Path(re.sub(r"-(wal|shm|journal)$", "", str(target)))
+    for candidate, relation in ((target, "is"), (database, "is part of")):
         if not candidate.is_file():
             continue
         with candidate.open("rb") as stream:

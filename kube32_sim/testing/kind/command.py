@@ -37,6 +37,10 @@ class _Parser(argparse.ArgumentParser):
 
 def _to_absolute_path(path: str) -> str:
     """Return an absolute path. Unlike `os.path.abspath`, keep `..`, which may follow a symbolic link."""
+    # A path such as `missing/../config` seems to name a new file, but writing it would replace the existing `config`.
+    resolved = os.path.realpath(path)
+    if os.path.exists(resolved) and not os.path.exists(path):
+        return resolved
     return str(Path(path).absolute())
 
 

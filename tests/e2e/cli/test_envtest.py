@@ -180,9 +180,18 @@ def test_each_set_of_options_has_its_own_directory(capsys: pytest.CaptureFixture
     assert prepare_assets(capsys, "--nodes", "2") == prepare_assets(capsys, "--controllers")
 
 
-def test_other_programs_are_not_overwritten(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+@pytest.mark.parametrize("detour", [".", "typo/.."])
+def test_nothing_is_written_through_a_link(tmp_path: Path, detour: str, capsys: pytest.CaptureFixture[str]) -> None:
+    (tmp_path / "etcd").symlink_to("real-etcd")
+    assert main.run(["envtest", "--bin-dir", str(tmp_path / detour)]) == 1
+    assert "etcd is a link" in capsys.readouterr().err
+    assert [path.name for path in tmp_path.iterdir()] == ["etcd"]
+
+
+@pytest.mark.parametrize("detour", [".", "typo/.."])
+def test_other_programs_are_not_overwritten(tmp_path: Path, detour: str, capsys: pytest.CaptureFixture[str]) -> None:
     (tmp_path / "kube-apiserver").write_text("the real one")
-    assert main.run(["envtest", "--bin-dir", str(tmp_path)]) == 1
+    assert main.run(["envtest", "--bin-dir", str(tmp_path / detour)]) == 1
     assert "kube-apiserver is another program" in capsys.readouterr().err
     assert [path.name for path in tmp_path.iterdir()] == ["kube-apiserver"]
 

@@ -66,6 +66,13 @@ def test_paths_lead_above_the_target_of_a_symbolic_link(tmp_path: Path) -> None:
     assert Path(parse_request(["export", "logs", path]).directory).resolve() == tmp_path / "home/file"
 
 
+def test_kubeconfig_behind_a_missing_directory_keeps_its_clusters(tmp_path: Path) -> None:
+    edit_kubeconfig(tmp_path / "config", "production", Access("https://example.com"), placeholder="")
+    (kubeconfig,) = parse_request(["create", "cluster", f"--kubeconfig={tmp_path}/typo/../config"]).kubeconfigs
+    edit_kubeconfig(Path(kubeconfig), "kind-kind", Access("https://localhost"), placeholder="")
+    assert "production" in (tmp_path / "config").read_text()
+
+
 def test_special_file_is_not_replaced_by_a_kubeconfig(tmp_path: Path) -> None:
     os.mkfifo(tmp_path / "pipe")
     edit_kubeconfig(tmp_path / "pipe", "kind-kind", Access("https://localhost"), placeholder="")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import gzip
 import io
+import os
 import stat
 import sys
 from collections.abc import Callable
@@ -224,10 +225,34 @@ def test_file_is_written_atomically(tmp_path: Path) -> None:
 def test_snapshot_does_not_replace_another_file(tmp_path: Path, content: bytes) -> None:
     (file := tmp_path / "file").write_bytes(content)
     (link := tmp_path / "link").symlink_to(file)
-    for path in (file, link):
+    (indirect_link := tmp_path / "indirect-link").symlink_to("typo/../file")
+    for path in (file, link, tmp_path / "typo/../file", tmp_path / "file/../file", indirect_link):
         with pytest.raises(CommandError, match=f"{path} is not a snapshot"), open_writer(str(path)):
             pass
     assert file.read_bytes() == content
+
+
+def test_snapshot_does_not_replace_a_pipe_behind_a_missing_directory(tmp_path: Path) -> None:
+    os.mkfifo(tmp_path / "pipe")
+    with pytest.raises(CommandError, match="is a pipe"), open_writer(f"{tmp_path}/typo/../pipe"):
+        pass
+    assert (tmp_path / "pipe").is_fifo()
+
+
+def test_snapshot_does_not_replace_a_file_that_appears_meanwhile(tmp_path: Path) -> None:
+    notes = tmp_path / "notes.txt"
+    with pytest.raises(CommandError, match="is not a snapshot"), open_writer(str(notes)):
+        notes.write_text("mine")
+    assert notes.read_text() == "mine"
+    assert list(tmp_path.iterdir()) == [notes]
+
+
+def test_snapshot_behind_a_missing_directory_is_created_and_replaced(tmp_path: Path) -> None:
+    for obj in (A, B):
+        with open_writer(f"{tmp_path}/typo/../state.jsonl") as writer:
+            writer.write(HEADER)
+            writer.write(obj)
+    assert names(tmp_path / "state.jsonl") == ["b"]
 
 
 def test_decompression_bomb_is_rejected(tmp_path: Path) -> None:
@@ -258,6 +283,15 @@ def test_snapshot_does_not_replace_a_file_of_a_database(tmp_path: Path, suffix: 
     with pytest.raises(CommandError, match=f"{verb} a SQLite database"), open_writer(str(file)):
         pass
     assert file.read_bytes() == content
+
+
+@pytest.mark.parametrize("name", ["typo/../cluster.db-wal", "link"])
+def test_snapshot_does_not_replace_an_empty_log_under_another_name(tmp_path: Path, name: str) -> None:
+    (tmp_path / "cluster.db").write_bytes(b"SQLite format 3\0pages")
+    (tmp_path / "cluster.db-wal").touch()
+    (tmp_path / "link").symlink_to("cluster.db-wal")
+    with pytest.raises(CommandError, match="is part of a SQLite database"), open_writer(str(tmp_path / name)):
+        pass
 
 
 def test_name_selects_the_format_and_destination(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
