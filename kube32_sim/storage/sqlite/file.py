@@ -168,8 +168,9 @@ class StoreFile:
     """
 
     def __init__(self, path: Path) -> None:
-        full = path.absolute()
-        self.path = full.parent.resolve() / full.name if ".." in full.parts else full
+        # SQLite keeps its log next to the target of a link. Other paths keep the user's spelling, for messages.
+        is_indirect = os.path.islink(path) or ".." in path.parts
+        self.path = Path(os.path.realpath(path)) if is_indirect else path.absolute()
         self._identity = (0, 0)
         self._paths = str(self.path), f"{self.path}-wal"
         self._sizes: dict[str, tuple[FileId, int]] = {}  # identity and size after the last commit

@@ -72,6 +72,21 @@ async def test_new_file_is_private_and_has_application_id(tmp_path: Path) -> Non
     assert os.listdir(tmp_path) == ["store"]
 
 
+@pytest.mark.parametrize("target_exists", [True, False])
+async def test_store_behind_a_link_is_written_and_reopened(tmp_path: Path, target_exists: bool) -> None:
+    target = tmp_path / "disk/store"
+    target.parent.mkdir()
+    if target_exists:
+        await open_store(target).close()
+    (link := tmp_path / "link").symlink_to("disk/store")
+    contents = await populate_store(link)
+    reopened = open_store(link)
+    assert dump_store(reopened) == contents
+    await reopened.close()
+    assert link.is_symlink()
+    assert target.stat().st_mode & 0o777 == 0o600
+
+
 async def test_store_uses_full_sync_and_exclusive_locking(tmp_path: Path) -> None:
     store = open_store(tmp_path / "store")
     database = store.journal._file.database
