@@ -209,7 +209,19 @@ class Defaults:
             self._replace_file(self.target.kubeconfig, self._address.kubeconfig_text.encode())
         if self._home_variables:
             with suppress(OSError):  # A test may have removed the cluster's file.
+                self._remove_home_links()
                 self._replace_file(self._directory / "home/.kube/config", self.target.kubeconfig.read_bytes())
+
+    def _remove_home_links(self) -> None:
+        """Remove a link that a test has put in place of the private home or its `.kube`, but not the link's target.
+
+        Through such a link, we would overwrite the user's real kubeconfig, and later tests could reach its clusters.
+        """
+        for name in ("home", "home/.kube"):
+            path = self._directory / name
+            # Compare the resolved paths, because `is_symlink` would miss a junction on Windows.
+            if Path(os.path.realpath(path)) != Path(os.path.realpath(self._directory), name):
+                path.unlink()
 
     def _replace_file(self, path: Path, content: bytes) -> None:
         """Give a file this content atomically, because threads of the code under test may read it at any moment."""

@@ -445,6 +445,21 @@ def test_private_home_holds_only_a_copy_of_the_kubeconfig(
     assert address.url in (Path.home() / config).read_text()
 
 
+@pytest.mark.parametrize("name", [".", ".kube", ".kube/config"])
+def test_link_from_the_private_home_is_removed_and_its_target_kept(
+    defaults: Defaults, tmp_path: Path, name: str
+) -> None:
+    (tmp_path / "dotfiles").mkdir()
+    (tmp_path / ".kube").symlink_to("dotfiles")  # This link is the user's own, so it must stay.
+    (tmp_path / ".kube/config").write_text("the user's")
+    defaults.enter()
+    (Path.home() / name).rename(tmp_path / "discarded")
+    (Path.home() / name).symlink_to(tmp_path / name)
+    with defaults.lead_to(Target(tmp_path / "notes")):
+        assert (Path.home() / ".kube/config").read_text() == "the simulator's"
+    assert (tmp_path / ".kube/config").read_text() == "the user's"
+
+
 def test_fork_does_not_change_the_home_of_its_parent(
     defaults: Defaults, address: ProcessAddress, tmp_path: Path
 ) -> None:
