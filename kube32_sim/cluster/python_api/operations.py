@@ -638,8 +638,8 @@ class ClusterOperations:
             probes: By default, the program receives its pod's HTTP probes, TCP probes and HTTP hooks. If it has no
                 server for them, pass `assume` to count them as successful.
             volumes: Protects your files on systems where volumes cannot be mounted. There, a program that writes to a
-                volume at `/data` would change your real `/data`, so the container fails if that path exists. Pass
-                `ignore` to start it anyway.
+                volume at `/data` would change your real `/data`, so the container fails if that path exists. On any
+                system, it also fails if a block volume's `devicePath` exists. Pass `ignore` to start it anyway.
 
         Raises:
             ValueError: An argument is invalid, the cluster requires no authentication, or the system cannot

@@ -124,6 +124,17 @@ class ContainerVolumes:
                         f'"{mount["name"]}"; set the rule\'s working directory, or accept this with `volumes: ignore`'
                     )
 
+    def check_device_paths(self, working_dir: str) -> None:
+        """Raise LaunchError if the program would take a file or disk of the host for a block volume."""
+        for device in self._spec.get("volumeDevices") or ():
+            path = os.path.join(working_dir, device["devicePath"])  # Only a Linux node rejects a relative path.
+            if os.path.lexists(path):
+                raise LaunchError(
+                    f'the block volume "{device["name"]}" in volumeDevices is not simulated, so the program would use '
+                    f'the host\'s own "{path}"; use volumeMounts instead, or a devicePath that the host does not have'
+                )
+            self._warn(f'it has no device at "{path}", because a local program gets no volumeDevices')
+
     def create_working_dir(self, mounts: Sequence[Mount], path: str) -> Path:
         """Create a directory in the innermost volume that contains it, as runc does. Return its path on the host."""
         mount = next(mount for mount in reversed(mounts) if is_below(path, mount["target"]))

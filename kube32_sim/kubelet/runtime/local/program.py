@@ -143,6 +143,7 @@ class LocalProgram:
             if self._rule.volumes == "check":
                 is_intended = self._rule.sets_working_dir or self._working_dir_in_volume
                 self.volumes.check_mount_paths(None if is_intended else self._rule.working_dir)
+                self.volumes.check_device_paths(self._rule.working_dir)
         except (LaunchError, OSError) as error:
             self._fail_to_start(str(error))
             return

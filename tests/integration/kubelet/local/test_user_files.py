@@ -9,6 +9,7 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.testing import Kube32
+from tests.support.handles import get_engine
 from tests.support.local_programs import IMAGE, build_local_pod, list_messages, run, wait_for_exit
 from tests.support.objects import manifest
 
@@ -86,6 +87,43 @@ def test_tmp_and_read_only_volumes_need_no_namespaces(cluster: Kube32, path: str
     pod = mount_empty_dir("true", path)
     pod["spec"]["containers"][0]["volumeMounts"][0]["readOnly"] = read_only
     run(cluster, pod)
+
+
+def create_block_volume(cluster: Kube32) -> None:
+    spec = {"accessModes": ["ReadWriteOnce"], "volumeMode": "Block", "storageClassName": ""}
+    size = {"storage": "1Mi"}
+    cluster.create(manifest("PersistentVolume", "disk", spec=spec | {"capacity": size, "hostPath": {"path": "/disk"}}))
+    cluster.create(manifest("PersistentVolumeClaim", "disk", spec=spec | {"resources": {"requests": size}}))
+
+
+def attach_block_volume(script: str, path: Path) -> JsonObject:
+    container = {"volumeDevices": [{"name": "disk", "devicePath": str(path)}]}
+    volumes = [{"name": "disk", "persistentVolumeClaim": {"claimName": "disk"}}]
+    return build_local_pod(script, container=container, volumes=volumes)
+
+
+@pytest.mark.usefixtures("any_system")
+def test_block_volume_on_a_path_of_the_host_is_a_start_error(canary: Path, cluster: Kube32) -> None:
+    create_block_volume(cluster)
+    cluster.create(attach_block_volume(f"echo formatted > {canary}", canary))
+    terminated = wait_for_exit(cluster)
+    assert canary.read_text() == ""
+    assert terminated["reason"] == "StartError"
+    assert f'the host\'s own "{canary}"; use volumeMounts instead' in terminated["message"]
+
+
+def test_rule_can_accept_a_block_volume_on_a_path_of_the_host(canary: Path, cluster: Kube32) -> None:
+    cluster.run_locally(image=IMAGE, volumes="ignore")
+    create_block_volume(cluster)
+    run(cluster, attach_block_volume(f"echo formatted > {canary}", canary))
+    assert canary.read_text() == "formatted\n"
+
+
+def test_block_volume_on_a_vacant_path_gets_a_warning(cluster: Kube32, tmp_path: Path) -> None:
+    create_block_volume(cluster)
+    run(cluster, attach_block_volume("true", tmp_path / "vacant"))
+    [warning] = get_engine(cluster).log_requests().pop_warnings()
+    assert f'it has no device at "{tmp_path}/vacant"' in warning
 
 
 def test_read_only_root_filesystem_is_marked_as_not_simulated(cluster: Kube32) -> None:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import ctypes
 import os
+import re
 import stat
 import sys
 from collections.abc import Iterable, Iterator, Mapping
@@ -158,7 +159,7 @@ class MountTree:
         kept = [path for path in originals if _is_vacant(path)]
         for path in kept:
             self.bind(originals[path], path, is_own=False)
-            _make_read_only(path)
+            _make_tree_read_only(path)
         return kept
 
     def bind(self, source: str, target: str, *, is_own: bool) -> None:
@@ -237,6 +238,30 @@ def _make_read_only(target: str) -> None:
     # In a user namespace, the kernel refuses a remount that would drop one of the host's restrictions.
     restrictions = os.statvfs(target).f_flag & _MS_NOSUID_NODEV_NOEXEC
     _mount("", target, _MS_REMOUNT | _MS_BIND | _MS_RDONLY | restrictions)
+
+
+def _make_tree_read_only(target: str) -> None:
+    """Make a mount and all mounts below it read-only, or raise OSError. A remount affects only a single mount."""
+    _mount("", target, _MS_REC | _MS_PRIVATE)  # Otherwise, what the host mounts later would appear here, writable.
+    _make_read_only(target)
+    for path in sorted(path for path in _list_mount_points() if is_below(path, target)):
+        # The list includes mounts that another one hides, which cannot be remounted. Such a path is missing, or lies in
+        # an outer mount, which sorts first and is therefore read-only by now.
+        if not os.path.exists(path) or os.statvfs(path).f_flag & os.ST_RDONLY:
+            continue
+        try:
+            _make_read_only(path)
+        except OSError as error:
+            raise OSError(
+                f'the host\'s "{path}" cannot be made read-only inside it ({error.strerror}); use another mountPath'
+            ) from None
+
+
+def _list_mount_points() -> list[str]:
+    """Return this process's mount points. The kernel writes characters such as a space as octal escapes."""
+    with open("/proc/self/mounts", "rb") as table:
+        escaped = [os.fsdecode(line.split(b" ")[1]) for line in table]
+    return [re.sub(r"\\([0-7]{3})", lambda escape: chr(int(escape[1], 8)), path) for path in escaped]
 
 
 def _mount(source: str, target: str, flags: int, kind: str = "", options: str = "") -> None:
