@@ -7,9 +7,9 @@
     python3 run.py test PATH... [OPTION]...   Run the tests in these files or directories, except the slow ones
     python3 run.py test --all [OPTION]...     Run every test; the slow ones need Chromium and chromedriver
 
-The first run installs the versions locked in requirements/ into .venv, with uv or else with pip. Both follow pip's
-settings. The tests also install kubectl and other programs into .tools. Outside the clone, only caches change, and
-`serve` writes ~/.kube/kube32-sim unless --kubeconfig names another file.
+The first run installs the versions locked in requirements/ into .run-venv, with uv or else with pip. Both follow pip's
+settings. The tests also install kubectl and other programs into .tools. Your own .venv is left alone. Outside the
+clone, only caches change, and `serve` writes ~/.kube/kube32-sim unless --kubeconfig names another file.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from tools.installer import Installer
 
 CLONE = os.path.dirname(os.path.abspath(__file__))
-VENV = os.path.join(CLONE, ".venv")
+VENV = os.path.join(CLONE, ".run-venv")
 VENV_MARKERS = {"lock", "pyvenv.cfg"}
 """Together, these files identify our environment. They stay during a rebuild, which may be interrupted."""
 WINDOWS = os.name == "nt"
@@ -63,7 +63,8 @@ def main(arguments: list[str]) -> None:
         print_help()
         return
     ensure_dependencies("runtime")
-    execute([PYTHON, "-m", "kube32_sim", *arguments])
+    # Without -P, a file in the current directory, such as yaml.py, would run instead of the module of that name.
+    execute([PYTHON, "-P", "-m", "kube32_sim", *arguments])
 
 
 def format_own_command() -> str:
@@ -166,7 +167,7 @@ def execute(command: list[str]) -> NoReturn:
 
 
 def ensure_dependencies(group: str) -> None:
-    """Install the "runtime" or "dev" lock file into .venv, unless it is up to date. "dev" includes "runtime"."""
+    """Install the "runtime" or "dev" lock file into .run-venv, unless it is up to date. "dev" includes "runtime"."""
     wanted = compute_fingerprint()
     if wanted in (read_stamp("dev"), read_stamp(group)):
         return
@@ -192,7 +193,7 @@ def ensure_dependencies(group: str) -> None:
 
 
 def fill_venv(installer: Installer, group: str) -> None:
-    """Install a lock file and the clone into the empty .venv, or exit with an explanation."""
+    """Install a lock file and the clone into the empty .run-venv, or exit with an explanation."""
     if not can_use_cel_wheels():
         log("this Python cannot use the CEL library, so CEL rules are refused; see docs/reference/platforms.md")
     try:
@@ -230,7 +231,7 @@ def read_stamp(group: str) -> str:
 
 @contextmanager
 def hold_install_lock() -> Iterator[None]:
-    """Hold an exclusive lock on .venv."""
+    """Hold an exclusive lock on .run-venv."""
     try:
         os.makedirs(VENV, exist_ok=True)
         check_venv_is_ours()
@@ -245,7 +246,7 @@ def hold_install_lock() -> Iterator[None]:
 
 
 def check_venv_is_ours() -> None:
-    """Exit unless .venv, which may be a link, is empty or was made by this script. Installing deletes what it holds."""
+    """Exit unless .run-venv, which may be a link, is empty or was made by this script. Installing empties it."""
     names = set(os.listdir(VENV))
     if names - {"lock"} and not names >= VENV_MARKERS:
         sys.exit(f"run.py: {VENV} is not an environment that run.py made, and will not be overwritten; move it away")
@@ -274,9 +275,9 @@ def acquire_lock(lock: int) -> None:
 
 
 def create_venv() -> None:
-    """Create an empty .venv. Its pip comes from the lock file, because ensurepip is much slower than uv."""
+    """Create an empty .run-venv. Its pip comes from the lock file, because ensurepip is much slower than uv."""
     if Path(sys.prefix).resolve() == Path(VENV).resolve():
-        # This interpreter is about to be deleted, as happens when .venv is activated. Start over with its base.
+        # This interpreter is about to be deleted, as happens when .run-venv is activated. Start over with its base.
         if WINDOWS:  # This process would keep running, and Windows cannot delete a running program.
             sys.exit(f"run.py: {VENV} must be rebuilt; deactivate it, and run this command again")
         execute([sys._base_executable, *sys.argv])  # type: ignore[attr-defined]
@@ -288,7 +289,8 @@ def create_venv() -> None:
         elif entry.name not in VENV_MARKERS:
             os.remove(entry.path)
     Path(VENV, "pyvenv.cfg").touch()
-    if subprocess.call([sys.executable, "-m", "venv", "--without-pip", VENV]) != 0:
+    # -B keeps bytecode out of the user's activated environment, and -P ignores a venv.py in the current directory.
+    if subprocess.call([sys.executable, "-B", "-P", "-m", "venv", "--without-pip", VENV]) != 0:
         sys.exit("run.py: this Python cannot create virtual environments (on Debian: apt install python3-venv)")
 
 

@@ -1,7 +1,7 @@
 """Install a package from conda-forge into `.tools/`, without conda or root.
 
 The tests install their programs with this module, and `run.py kubectl` runs it to install kubectl. run.py also imports
-it outside of .venv, so the libraries are imported only when they are used.
+it outside of .run-venv, so the libraries are imported only when they are used.
 """
 
 from __future__ import annotations

@@ -45,6 +45,7 @@ _PIP_OVERRIDES = {
     "PIP_DISABLE_PIP_VERSION_CHECK": "1",
     "PIP_NO_INPUT": "1",
     "PYTHONPATH": "",
+    "PYTHONDONTWRITEBYTECODE": "1",  # pip may run from the user's activated environment, which must not change.
 }
 
 
@@ -181,9 +182,10 @@ class Installer:
 
 def find_pip() -> list[str] | None:
     """Return a command that runs this Python's pip, or the one that it would give to a new environment."""
-    probe = [sys.executable, "-c", "import pip"]
+    # Without -P, a pip.py in the current directory would run instead.
+    probe = [sys.executable, "-P", "-c", "import pip"]
     if subprocess.call(probe, env=os.environ | _PIP_OVERRIDES, stderr=subprocess.DEVNULL) == 0:
-        return [sys.executable, "-m", "pip"]
+        return [sys.executable, "-P", "-m", "pip"]
     # Linux distributions keep ensurepip's wheels outside of the standard library.
     bundled = sysconfig.get_config_var("WHEEL_PKG_DIR") or Path(sysconfig.get_path("stdlib"), "ensurepip", "_bundled")
     wheel = next(Path(bundled).glob("pip-*.whl"), None)

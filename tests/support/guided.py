@@ -1,7 +1,7 @@
 """Fuzz every decoder with coverage guidance: `python -m tests.support.guided DIRECTORY [OPTION...]`.
 
 Each decoder's corpus is kept in a subdirectory of its name. Options are passed to libFuzzer. Requires atheris
-(`.venv/bin/uv pip install -r requirements/fuzz.txt`).
+(`.run-venv/bin/uv pip install --python .run-venv -r requirements/fuzz.txt`).
 """
 
 from __future__ import annotations

@@ -31,7 +31,7 @@ SAMPLE_PACKAGES = {"runtime": "aiohttp", "test tools": "pytest"}
 def clone(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """Point run.py at a temporary clone."""
     monkeypatch.setattr(run, "CLONE", str(tmp_path))
-    monkeypatch.setattr(run, "VENV", str(tmp_path / ".venv"))
+    monkeypatch.setattr(run, "VENV", str(tmp_path / Path(run.VENV).name))
     monkeypatch.setattr(run, "must_compile_orjson", lambda: False)
     shutil.copy(CLONE / "pyproject.toml", tmp_path)
     (tmp_path / "kube32_sim").mkdir()
@@ -289,8 +289,8 @@ def test_fingerprint_depends_on_interpreter_and_location(clone: Path, monkeypatc
 @pytest.mark.parametrize(
     ("arguments", "group", "command"),
     [
-        (["serve", "--port", "0"], "runtime", ["-m", "kube32_sim", "serve", "--port", "0"]),
-        (["--version"], "runtime", ["-m", "kube32_sim", "--version"]),
+        (["serve", "--port", "0"], "runtime", ["-P", "-m", "kube32_sim", "serve", "--port", "0"]),
+        (["--version"], "runtime", ["-P", "-m", "kube32_sim", "--version"]),
         (["test", "-k", "x"], "dev", ["-m", "pytest", *run.PARALLEL, "-k", "x"]),
         (["test", "-m", "x", "--all"], "dev", ["-m", "pytest", *run.PARALLEL, "-m", "", "-m", "x"]),
     ],
@@ -338,18 +338,67 @@ def test_pytest_still_runs_if_programs_cannot_be_installed(
 def test_venv_that_the_script_did_not_make_is_left_alone(
     clone: Path, installed: list[str], names: list[str], is_linked: bool
 ) -> None:
-    (directory := clone / ("shared" if is_linked else ".venv")).mkdir()
+    (directory := clone / ("shared" if is_linked else ".run-venv")).mkdir()
     if is_linked:
-        (clone / ".venv").symlink_to(directory)
+        (clone / ".run-venv").symlink_to(directory)
     for name in names:
         (directory / name).write_text("mine")
-    with pytest.raises(SystemExit, match=r"\.venv is not an environment that run\.py made"):
+    with pytest.raises(SystemExit, match=r"\.run-venv is not an environment that run\.py made"):
         run.ensure_dependencies("runtime")
     assert {path.name: path.read_text() for path in directory.iterdir()} == dict.fromkeys(names, "mine")
 
 
+@pytest.mark.parametrize("names", [["pyvenv.cfg"], ["pyvenv.cfg", "lock", "installed-dev"]], ids=["user's", "of 1.1.0"])
+def test_dot_venv_is_neither_used_nor_changed(clone: Path, installed: list[str], names: list[str]) -> None:
+    (directory := clone / ".venv").mkdir()
+    for name in names:
+        (directory / name).write_text("mine")
+    run.ensure_dependencies("runtime")
+    assert installed == ["new", "runtime", "project"]
+    assert {path.name: path.read_text() for path in directory.iterdir()} == dict.fromkeys(names, "mine")
+
+
+def test_each_installation_with_uv_names_its_environment() -> None:
+    """Without --python, uv installs into the activated environment or `.venv`, which belong to the user."""
+    patterns = (".ci/*", ".github/**/*.yaml", "*.md", "docs/contributing/*.md", "tests/support/*.py")
+    text = "".join(path.read_text(encoding="utf-8") for pattern in patterns for path in CLONE.glob(pattern))
+    commands = re.findall(r'uv"? pip install.*', text)
+    assert commands
+    assert [command for command in commands if "--python " not in command] == []
+
+
+@pytest.fixture
+def foreign_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Change to a directory with files that are named like modules, and end the process that imports them."""
+    (tmp_path / "foreign").mkdir()
+    monkeypatch.chdir(tmp_path / "foreign")
+    monkeypatch.delenv("PYTHONSAFEPATH", raising=False)
+    for name in ("argparse", "kube32_sim", "secrets", "venv", "yaml"):
+        Path(f"{name}.py").write_text("raise SystemExit(f'{__file__} has run')")
+
+
+@pytest.mark.usefixtures("foreign_directory")
+def test_command_imports_nothing_from_the_current_directory(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv(run.PROGRAM, "")
+    monkeypatch.delenv("PYTHONDONTWRITEBYTECODE", raising=False)  # Restores the variable, which `main` removes.
+    monkeypatch.setattr(run, "ensure_dependencies", lambda group: None)
+    monkeypatch.setattr(run, "PYTHON", sys.executable)
+    monkeypatch.setattr(run, "execute", lambda command: sys.exit(subprocess.call(command)))
+    shutil.copy(CLONE / "manifests/blinky.yaml", ".")
+    with pytest.raises(SystemExit) as result:
+        run.main(["preview", "--nodes", "2", "-f", "blinky.yaml"])
+    assert result.value.code == 0
+
+
+@pytest.mark.usefixtures("clone", "foreign_directory")
+def test_creating_the_venv_imports_nothing_from_the_current_directory() -> None:
+    with run.hold_install_lock():
+        run.create_venv()
+    assert "home = " in Path(run.VENV, "pyvenv.cfg").read_text()
+
+
 def test_unwritable_venv_directory_is_reported(clone: Path) -> None:
-    (clone / ".venv").touch()
+    (clone / ".run-venv").touch()
     with pytest.raises(SystemExit, match="cannot write to"):
         run.ensure_dependencies("runtime")
 
@@ -432,24 +481,24 @@ def test_ci_and_readme_use_same_test_command() -> None:
 
 
 def test_rebuild_from_active_venv_restarts_before_deleting_it(clone: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    (clone / ".venv" / "bin").mkdir(parents=True)
+    (clone / ".run-venv" / "bin").mkdir(parents=True)
     monkeypatch.setattr(sys, "prefix", run.VENV)
     monkeypatch.setattr(run, "execute", sys.exit)
     with pytest.raises(SystemExit) as restart:
         run.create_venv()
     assert restart.value.code == [sys._base_executable, *sys.argv]
-    assert (clone / ".venv" / "bin").is_dir()
+    assert (clone / ".run-venv" / "bin").is_dir()
 
 
 def test_interrupted_rebuild_leaves_no_stamp(clone: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def interrupt(path: str) -> None:
         raise KeyboardInterrupt
 
-    (clone / ".venv/lib").mkdir(parents=True)
+    (clone / ".run-venv/lib").mkdir(parents=True)
     run.get_stamp_path("dev").write_text("of another Python")
     monkeypatch.setattr("os.remove", interrupt)
     monkeypatch.setattr("shutil.rmtree", interrupt)
     with pytest.raises(KeyboardInterrupt):
         run.create_venv()
     monkeypatch.undo()
-    assert not (clone / ".venv/installed-dev").exists()
+    assert not (clone / ".run-venv/installed-dev").exists()

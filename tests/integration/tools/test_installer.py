@@ -269,3 +269,23 @@ def test_downloaded_pip_must_have_the_locked_hash(
     index.wheels["pip"] = build_wheel("pip", "pip/__main__.py", "print('changed')")
     with pytest.raises(SystemExit, match="does not have the locked hash"):
         fetch_pip(index.locked["pip"], machine.venv)
+
+
+def test_pip_in_the_current_directory_is_not_run(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(machine.directory)
+    Path("pip.py").write_text("open('has-run', 'w').close()")
+    machine.install()
+    assert not Path("has-run").exists()
+    assert machine.find_installer() == "uv"
+
+
+def test_activated_environment_gets_no_bytecode(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
+    activated = machine.directory / "activated"
+    venv.create(activated, symlinks=True)
+    [site] = activated.glob("lib/python3.*/site-packages")
+    (site / "pip.py").write_text(f"print(\"global.index-url='http://{machine.index.address}/simple'\")")
+    monkeypatch.setattr(sys, "executable", str(activated / "bin/python"))
+    monkeypatch.delenv("PYTHONDONTWRITEBYTECODE", raising=False)
+    machine.put_uv_on_path()
+    machine.install()
+    assert os.listdir(site) == ["pip.py"]
