@@ -5,7 +5,7 @@ Those models require fields that kube32 does not send. See docs/how-to/real-boar
 
 import json
 
-from kubernetes import client, config
+from kubernetes import client, config, watch
 
 
 def print_nodes_and_pods(core):
@@ -16,6 +16,13 @@ def print_nodes_and_pods(core):
     pods = json.loads(core.list_namespaced_pod("default", _preload_content=False).data)
     for pod in pods["items"]:
         print(pod["metadata"]["name"], pod["status"]["phase"], "ready" if is_ready(pod) else "not ready")
+
+
+# On a board, this needs version 37 of the client. Older ones send `watch=True`, which a board takes for a list.
+def watch_pods(core, seconds=60):
+    for event in watch.Watch("object").stream(core.list_namespaced_pod, "default", timeout_seconds=seconds):
+        pod = event["object"]
+        yield event["type"], pod["metadata"]["name"], pod["status"]["phase"]
 
 
 def is_cordoned(node):

@@ -7,12 +7,13 @@ import importlib.util
 import json
 import re
 import threading
+from contextlib import closing
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from types import SimpleNamespace
 
 import pytest
 import yaml
-from kubernetes import client
+from kubernetes import client, watch
 
 from kube32_sim import Cluster
 from tests.support.documents import Page, blocks, run, user_environment
@@ -30,6 +31,8 @@ def test_nodes(kube32, number):
 PRINTED = "esp32-node-01 schedulable\nesp32-node-02 cordoned\necho Running ready\ntypo Failed not ready\n"
 
 PODS = "/api/v1/namespaces/default/pods"
+# A board starts a watch for `watch=true`, but not for the `watch=True` of clients before version 37.
+POD_WATCH = f"{PODS}?timeoutSeconds=60&watch=true"
 SERVICE = "/api/v1/namespaces/default/services/meter"
 JOB = "/apis/batch/v1/namespaces/default/jobs/calibrate"
 TIME = "2026-11-04T12:00:00Z"
@@ -95,7 +98,7 @@ class BoardHandler(BaseHTTPRequestHandler):
         self.send_response_only(body.get("code", 200))
         self.send_header("Content-Type", "application/json")
         self.end_headers()
-        self.wfile.write(json.dumps(body).encode())
+        self.wfile.write(json.dumps(body).encode() + b"\n")
 
     def do_DELETE(self):
         self.do_GET()
@@ -112,6 +115,7 @@ def board():
         server.responses = {
             "GET /api/v1/nodes": [{"kind": "NodeList", "items": NODES}],
             f"GET {PODS}": [{"kind": "PodList", "items": [RUNNING_POD, POD_WITHOUT_MODULE]}],
+            f"GET {POD_WATCH}": [{"type": "ADDED", "object": RUNNING_POD}],
             f"GET {JOB}": [NEW_JOB],
             f"DELETE {SERVICE}": [DELETED],
             f"DELETE {PODS}/task": [FINISHED_POD],
@@ -174,6 +178,24 @@ def test_models_reject_the_nodes_of_a_board(board):
 def test_models_reject_the_started_pods_of_a_board(board):
     with pytest.raises(ValueError, match=r"imageID|image_id"):
         board.core.list_namespaced_pod("default")
+
+
+def test_ordinary_watch_of_pods_raises_on_a_board_even_without_preloading(board):
+    events = watch.Watch().stream(board.core.list_namespaced_pod, "default", timeout_seconds=60, _preload_content=False)
+    with pytest.raises(ValueError, match=r"imageID|image_id"):
+        next(events)
+
+
+def test_pods_are_watched_on_a_board(board):
+    assert list(load_example("read_boards").watch_pods(board.core)) == [("ADDED", "echo", "Running")]
+
+
+def test_pods_are_watched_on_the_simulator(cluster, simulator):
+    cluster.apply(NEW_POD)
+    with closing(load_example("read_boards").watch_pods(simulator.core)) as events:
+        assert next(events) == ("ADDED", "task", "Pending")
+        cluster.wait_for("pod/task", "condition=Ready")
+        assert ("MODIFIED", "task", "Running") in events
 
 
 def test_nodes_and_pods_are_printed_on_a_board(board, capsys):
