@@ -8,7 +8,7 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod import PREFERRED, REQUIRED
-from kube32_sim.client import DEPLOYMENTS, NODES, PODS, PRIORITY_CLASSES, SERVICES
+from kube32_sim.client import CONFIG_MAPS, DEPLOYMENTS, NODES, PODS, PRIORITY_CLASSES, SERVICES
 from kube32_sim.cluster.engine import Engine
 from kube32_sim.features.preview import resource
 from tests.integration.features.preview.helpers import HOSTNAME, WEB, board, machine, nodes_of, preview
@@ -109,6 +109,51 @@ def test_limit_for_a_board_fails_on_a_linux_node_both_ways(preview_files) -> Non
     spec = {"containers": [objects.container(image="app:1", resources={"limits": {"memory": "64Ki"}})]}
     result = preview_file_both_ways(preview_files, [machine("a")], objects.pod("new", spec=spec))
     assert "the pod does not start on a" in result.stdout
+
+
+@pytest.mark.parametrize("node", [machine("a"), objects.with_kind("Node", board("a"))], ids=["linux", "board"])
+def test_stock_image_without_a_command_is_rejected_both_ways(preview_files, node: JsonObject) -> None:
+    container = objects.container(image="busybox", resources={"requests": {"memory": "64Ki"}})
+    result = preview_file_both_ways(preview_files, [node], objects.pod("new", spec={"containers": [container]}))
+    assert result.exit_code == 1
+
+
+def build_spec(**container_fields) -> JsonObject:
+    return {"containers": [objects.container(**container_fields)]}
+
+
+UNKNOWN_CONTAINER = {"resourceFieldRef": {"containerName": "other", "resource": "limits.cpu"}}
+
+
+@pytest.mark.parametrize(
+    ("spec", "finding"),
+    [
+        (build_spec(imagePullPolicy="Never"), "already has the image"),
+        (build_spec(resources={"limits": {"memory": "5Mi"}}), "below 6Mi"),
+        (build_spec(terminationMessagePath="/proc/message"), "StartError"),
+        (build_spec(env=[{"name": "A", "value": "\0"}]), "StartError"),
+        (build_spec(envFrom=[{"configMapRef": {"name": "binary"}}]), "StartError"),
+        (build_spec(env=[{"name": "A", "valueFrom": UNKNOWN_CONTAINER}]), "CreateContainerConfigError"),
+        (objects.pod_spec(activeDeadlineSeconds=1), "DeadlineExceeded"),
+        (objects.pod_spec(restartPolicy="Never"), "run until the pod is deleted"),
+        (objects.pod_spec(hostUsers=False), "supports user namespaces"),
+        (objects.pod_spec(setHostnameAsFQDN=True, hostname="a" * 60, subdomain="b"), "FailedCreatePodSandBox"),
+    ],
+)
+async def test_bare_pod_gets_the_findings_of_a_linux_node(spec: JsonObject, finding: str) -> None:
+    async with Engine(profile="kestrel", clock="virtual", nodes="linux=1") as cluster:
+        await cluster.client.create(CONFIG_MAPS, "default", {"metadata": {"name": "binary"}, "data": {"A": "\0"}})
+        pod = objects.pod("new", spec=spec)
+        await preview_both_ways(cluster, pod)
+        assert finding in str(await preview(cluster, pods=[pod]))
+
+
+async def test_plain_pod_on_a_linux_node_needs_no_copy_of_the_cluster(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delattr(resource, "open_copy")
+    spec = build_spec(image="nginx", env=[{"name": "A", "value": "1"}, {"name": "EMPTY"}])
+    async with Engine(profile="kestrel", clock="virtual", nodes="linux=1") as cluster:
+        status = await preview(cluster, pods=[objects.pod("new", spec=spec)])
+    assert status["placements"][0]["node"] == "linux-0"
 
 
 def build_random_pod(name: str, rng: random.Random, unit: str) -> JsonObject:

@@ -34,7 +34,10 @@ from kube32_sim.features.preview.source.server_options import INHERITED_OPTIONS
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Kind, Warnings
 from kube32_sim.kubelet.linux.images import check_image_name
-from kube32_sim.kubelet.linux.start_checks.cgroups import check_limits, get_limit
+from kube32_sim.kubelet.linux.start_checks.cgroups import SAFE_MEMORY_LIMIT, check_limits, get_limit
+from kube32_sim.kubelet.linux.start_checks.process import check_strings
+from kube32_sim.kubelet.linux.start_checks.sandbox import check_sandbox
+from kube32_sim.kubelet.runtime.stock_images import find_stock_image
 from kube32_sim.scheduler.cache import needs_scheduling
 from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
 from kube32_sim.scheduler.kestrel.translation.affinity import get_namespace
@@ -45,7 +48,9 @@ from kube32_sim.scheduler.kube32.model import HARDWARE_PREFIXES, get_container_m
 _KINDS_BY_RESOURCE = {group_resource: kind for kind, group_resource in SCHEDULING_KINDS.items()}
 _HEALTH_TAINTS = ("node.kubernetes.io/", *REMOVAL_TAINTS)
 _SIMULATED_ANNOTATIONS = ("helm.sh/hook", "argocd.argoproj.io/hook", "sim.kube32.io/", "kube32.io/")
+_PLACEHOLDER_UID = "00000000-0000-0000-0000-000000000000"  # Its length counts in the name of a pod's log directory.
 _SIMULATED_FIELDS = (
+    "activeDeadlineSeconds",
     "imagePullSecrets",
     "initContainers",
     "nodeName",
@@ -152,11 +157,26 @@ def is_behind_service(pod: JsonObject, state: ClusterState) -> bool:
     return any(selector and selector.items() <= get_labels(pod).items() for selector in selectors)
 
 
-def has_fatal_limits(pod: JsonObject) -> bool:
-    """Return whether a container has limits with which a Linux node cannot start it, such as those for a board."""
-    return any(
-        check_limits(memory=get_limit(container, "memory"), cpus=get_limit(container, "cpu"))
-        for container in pod["spec"]["containers"]
+def may_not_start_on_linux(pod: JsonObject) -> bool:
+    """Return whether a Linux node's start checks could reject a pod, or would have to assume something about it."""
+    with_uid = {**pod, "metadata": {**pod["metadata"], "uid": _PLACEHOLDER_UID}}
+    findings = list(check_sandbox(with_uid, node={}, runtime_class=None))
+    return bool(findings) or any(map(_may_fail_start_checks, pod["spec"]["containers"]))
+
+
+def _may_fail_start_checks(container: JsonObject) -> bool:
+    """Return whether `check_container` could report anything about one of the `_PLAIN_CONTAINER_FIELDS`."""
+    memory = get_limit(container, "memory")
+    variables = container.get("env") or ()
+    return bool(
+        check_limits(memory=memory, cpus=get_limit(container, "cpu"))
+        or 0 < memory < SAFE_MEMORY_LIMIT
+        or container["imagePullPolicy"] == "Never"
+        or container["terminationMessagePath"] != "/dev/termination-log"
+        # Only a kubelet resolves the values that come from elsewhere.
+        or container.get("envFrom")
+        or any(variable.get("valueFrom") for variable in variables)
+        or any(check_strings(["entrypoint"], {variable["name"]: variable.get("value", "") for variable in variables}))
     )
 
 
@@ -234,6 +254,10 @@ def _needs_simulation(pod: JsonObject) -> bool:
     return (
         any(key.startswith(_SIMULATED_ANNOTATIONS) for key in get_annotations(pod))
         or any(check_image_name(container.get("image", "")) for container in containers)
+        # The default command of an image such as busybox is a shell, which exits at once.
+        or any(find_stock_image(container.get("image", "")) for container in containers)
+        # The copy warns about a pod that is meant to finish, but whose containers never would.
+        or spec.get("restartPolicy") in ("Never", "OnFailure")
         or any(container.keys() - _PLAIN_CONTAINER_FIELDS for container in containers)
         or bool(pod["metadata"].get("ownerReferences"))
         # Only a board's kubelet can tell whether a particular pin or bus is free.

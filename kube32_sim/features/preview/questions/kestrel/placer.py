@@ -8,7 +8,7 @@ from dataclasses import replace
 from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.util.terminal import pluralize
 from kube32_sim.features.boards.hints import collect_hints
-from kube32_sim.features.preview.questions.kestrel.admission import has_fatal_limits, is_behind_service
+from kube32_sim.features.preview.questions.kestrel.admission import is_behind_service, may_not_start_on_linux
 from kube32_sim.features.preview.results import CandidatePod, Placement, Prediction, Victim, limit_results
 from kube32_sim.features.preview.scheduling.dry_run import DryRunScheduler
 from kube32_sim.features.preview.scheduling.kestrel_input import (
@@ -139,7 +139,7 @@ def place_pods(
         progress(1)
     placements = placer.finalize(placements)
     boards = placer.scheduler.kubelet_nodes
-    if any(item.node and item.node not in boards and has_fatal_limits(item.pod.obj) for item in placements):
+    if any(item.node and item.node not in boards and may_not_start_on_linux(item.pod.obj) for item in placements):
         return None
     unplaced = [placement.pod.obj for placement in placements if not placement.would_run]
     hints = collect_hints(state.nodes, unplaced, upstream=state.simulates_upstream, scheduler="kestrel")
