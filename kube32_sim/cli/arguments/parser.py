@@ -97,7 +97,7 @@ class Parser(argparse.ArgumentParser):
         elif message.endswith("required: ACTION"):
             message += f" ({', '.join(self._get_subcommands())})"
         elif message.endswith("required: COMMAND"):  # This is what a plain `kube32 sim` runs.
-            message += f". {_describe_two_programs()}"
+            message += f" ({', '.join(self._list_commands())}). {_describe_two_programs()}"
         # A file may have several errors, one on each line.
         super().error(f"\n{self.prog}: error: ".join(map(escape_unprintable, message.split("\n"))))
 
@@ -111,14 +111,17 @@ class Parser(argparse.ArgumentParser):
     def _check_value(self, action: argparse.Action, value: Any) -> None:
         if action.choices is None or value in action.choices:
             return
-        choices = list(action.choices)
-        if action.metavar == "COMMAND" and is_started_by_run_py():
-            choices += RUN_PY_COMMANDS
+        choices = self._list_commands() if action.metavar == "COMMAND" else list(action.choices)
         # Someone who means run.py's `test` is not helped by a suggestion of `envtest`.
         candidates = [*choices, *RUN_PY_COMMANDS] if action.metavar == "COMMAND" else choices
         (closest,) = difflib.get_close_matches(value, candidates, 1) or [_SYNONYMS.get(value)]
         suggestion = f'; did you mean "{closest}"?' if closest in choices else ""
         self.error(format_invalid_value(_get_argument_name(action), value, format_choices(choices) + suggestion))
+
+    def _list_commands(self) -> list[str]:
+        """Return the top-level commands, including those of `run.py` if it has started this program."""
+        commands = list(self._get_subcommands())
+        return [*commands, *RUN_PY_COMMANDS] if is_started_by_run_py() else commands
 
     def _get_subcommands(self) -> Mapping[str, Parser]:
         return next((action.choices for action in self._actions if isinstance(action, argparse._SubParsersAction)), {})

@@ -76,7 +76,11 @@ def test_usage_error_suggests_correction(
         ("--ingress-port 8080 --pod-port 17000", "--ingress-port is an option of kube32's own simulator."),
         ("--port=7000 --pod-port 17000", "--pod-port is an option of kube32's own simulator."),
         ("serve --port 0 --pod-port 17000", "--pod-port is an option of kube32's own simulator."),
-        ("", "the following arguments are required: COMMAND."),
+        (
+            "",
+            "the following arguments are required: COMMAND "
+            "(serve, kubelet, check-kubelet, preview, why, clock, faults, snapshot, envtest, completion).",
+        ),
     ],
 )
 def test_arguments_for_kube32s_own_simulator_explain_the_two_programs(
