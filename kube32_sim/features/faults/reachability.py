@@ -89,10 +89,25 @@ def _explain_unknown_resource(pattern: str, types: list[ResourceType], allows_cu
             names = ", ".join(subresource.name for subresource in resource_type.subresources)
             return f"the subresources of {plural} are: {names or 'none'}"
         if alias in (resource_type.plural, resource_type.singular, *resource_type.short_names):
-            return f"use the plural name, {resource_type.plural}"
+            return _advise_plural(resource_type, types, names_group="." in plural)
     if allows_custom_resources and _CUSTOM_RESOURCE.fullmatch(pattern):
         return ""
     return "the selected API groups have no such resource"
+
+
+def _advise_plural(wanted: ResourceType, types: list[ResourceType], *, names_group: bool) -> str:
+    """Advise a plural name. If that would lose the API group that the user has chosen, say how to keep it."""
+    plural = wanted.plural
+    advice = f"use the plural name, {plural}"
+    groups = sorted({f'"{resource_type.group}"' for resource_type in types if resource_type.plural == plural})
+    # A singular or short name outside the core group selects its group too.
+    has_chosen_group = names_group or bool(wanted.group)
+    if has_chosen_group and len(groups) > 1:
+        advice += (
+            f", but it matches several API groups ({', '.join(groups)}); "
+            "to select one, apply a FaultScenario whose rule also sets match.groups"
+        )
+    return advice
 
 
 def _explain_mismatch(rule: Rule, endpoints: list[_Endpoint]) -> str:

@@ -123,3 +123,31 @@ def test_followed_log_ends_when_its_node_is_lost(kube32: Kube32, http: httpx.Cli
         kube32.advance("1m")  # A wait would be paced for the open stream.
         kube32.wait_for("pod/long", "condition=Ready=False")
         assert response.read()
+
+
+@pytest.mark.parametrize(
+    ("resource", "advice"),
+    [
+        ("nodes.metrics.k8s.io", 'nodes, but it matches several API groups ("", "metrics.k8s.io")'),
+        ("pods.metrics.k8s.io", 'pods, but it matches several API groups ("", "metrics.k8s.io")'),
+        ("events.events.k8s.io", 'events, but it matches several API groups ("", "events.k8s.io")'),
+    ],
+)
+def test_advice_for_a_shared_resource_name_lists_its_groups(kube32: Kube32, resource: str, advice: str) -> None:
+    with pytest.raises(ApiError, match=r"match\.groups") as raised:
+        kube32.api_fault("list", resource, 503)
+    assert advice in raised.value.message
+
+
+@pytest.mark.parametrize("resource", ["deployments.apps", "horizontalpodautoscalers.autoscaling", "pod"])
+def test_advice_omits_groups_for_a_unique_or_unqualified_name(kube32: Kube32, resource: str) -> None:
+    with pytest.raises(ApiError, match="use the plural name") as raised:
+        kube32.api_fault("list", resource, 503)
+    assert "groups" not in raised.value.message
+
+
+def test_advised_rule_for_node_metrics_spares_nodes(kube32: Kube32, http: httpx.Client) -> None:
+    match = {"resources": ["nodes"], "groups": ["metrics.k8s.io"]}
+    kube32.apply(scenario({"name": "no-metrics", "match": match, "effect": {"status": 503}}))
+    assert http.get(f"{kube32.url}/api/v1/nodes").status_code == 200
+    assert http.get(f"{kube32.url}/apis/metrics.k8s.io/v1beta1/nodes").status_code == 503
