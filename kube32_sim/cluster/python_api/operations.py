@@ -16,7 +16,7 @@ import orjson
 
 from kube32_sim.apimachinery.equality import is_json_equal
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.meta import get_name
+from kube32_sim.apimachinery.meta import get_name, get_nested
 from kube32_sim.apimachinery.options import LogOptions
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.selectors import compile_label_selector
@@ -209,13 +209,23 @@ class ClusterOperations:
         manifest = manifests[0]
         resource_type = self._resolve_resource_type(manifest)
         target_namespace = self._resolve_namespace(manifest, namespace)
-        self._note_write(resource_type, target_namespace, (manifest.get("metadata") or {}).get("name"))
+        name = (manifest.get("metadata") or {}).get("name")
+        self._note_write(resource_type, target_namespace, name)
         self._check_strict("create", resource_type, manifest)
         if resource_type.schema:  # The in-process client skips decoding, which is what finds unknown fields.
             bodies.decode_body(orjson.dumps(manifest), "application/json", resource_type, field_validation.STRICT)
         await self._wait_until_idle()
         resource = Reference(resource_type, target_namespace, "").resource
-        stored = await self._client.create(resource, target_namespace if resource_type.namespaced else "", manifest)
+        # Hold the warnings back, because a generated name is known only once the object exists.
+        warnings: list[str] = []
+        client = self.engine.client.with_identity(
+            FIELD_MANAGER, strict=self.engine.options.strict, warn=lambda _type, _name, texts: warnings.extend(texts)
+        )
+        try:
+            stored = await client.create(resource, target_namespace if resource_type.namespaced else "", manifest)
+            name = get_nested(stored, "metadata.name")
+        finally:
+            self._warn(resource_type, name or "", warnings)
         self._warn_about_ignored_fields(resource_type, manifest, stored)
         return stored
 

@@ -9,6 +9,7 @@ import pytest
 from kubernetes import client, config
 
 from kube32_sim import Cluster
+from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.cluster.python_api.handle import get_running_cluster
 from kube32_sim.testing import Kube32, matching
 from tests.support import objects
@@ -325,3 +326,18 @@ def test_advised_image_pattern_fails_only_its_own_version(cluster: Kube32) -> No
         cluster.create(named_pod(name, containers=[objects.container(image=image)]))
     cluster.wait_for("pod/new", lambda pod: pod["status"]["containerStatuses"][0]["restartCount"])
     cluster.assert_object("pod/old", {"status": {"containerStatuses": [{"restartCount": 0}]}})
+
+
+@pytest.mark.parametrize("metadata", [{"name": "web"}, {"generateName": "web-"}], ids=["name", "generateName"])
+def test_warning_from_create_names_the_object(cluster: Kube32, metadata: dict[str, str]) -> None:
+    created = cluster.create(named_pod("web", restartPolicy="Never") | {"metadata": metadata})
+    (warning,) = pop_warnings(cluster)
+    assert warning.startswith(f"pod/{created['metadata']['name']}: the containers run until the pod is deleted")
+
+
+def test_create_that_fails_still_gives_its_warning(cluster: Kube32) -> None:
+    cluster.create(named_pod("web"))
+    with pytest.raises(ApiError, match="already exists"):
+        cluster.create(named_pod("web", nodeSelector={"beta.kubernetes.io/os": "linux"}))
+    (warning,) = pop_warnings(cluster)
+    assert warning.startswith("pod/web: spec.nodeSelector[beta.kubernetes.io/os]: deprecated")
