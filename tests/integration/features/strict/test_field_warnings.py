@@ -456,6 +456,14 @@ async def test_move_from_a_linux_node_to_a_board_names_the_volume(api):
         pytest.param(build_pod(), True, id="module anywhere"),
         pytest.param(build_pod(nodeSelector={"bay": "none"}), True, id="module with no node yet"),
         pytest.param(build_pod(nodeSelector={"kubernetes.io/os": "linux"}), False, id="module on Linux"),
+        pytest.param(
+            build_pod(PLACEHOLDER, nodeSelector={HOSTNAME: "generic-0", "bay": "none"}),
+            False,
+            id="board matches only one key",
+        ),
+        pytest.param(
+            build_pod(nodeSelector={HOSTNAME: "linux-0", "bay": "none"}), True, id="Linux node matches only one key"
+        ),
     ],
 )
 async def test_pod_in_a_mixed_fleet_gets_a_warning_if_it_is_meant_for_a_board(api, pod, is_warned):
