@@ -22,7 +22,8 @@ class Kube32DocumentHandler(NonResourceHandler):
     """Handler for version, discovery and OpenAPI requests. It advertises only kube32's API and `sim.kube32.io`."""
 
     def __init__(self, table: ResourceTable) -> None:
-        super().__init__(ResourceTable(_iter_served_types(table)), metrics=str, ready=bool)
+        # `handle` leaves metrics and health checks to the server's main handler, so these callbacks are never called.
+        super().__init__(ResourceTable(_iter_served_types(table)), metrics=lambda: "", ready=lambda: False)
 
     def handle(self, info: RequestInfo, query: Query, accept: str, if_none_match: str) -> NonResourceResponse | None:
         if info.kind == "discovery" or (info.kind == "openapi" and info.rest == f"v3/apis/{sim.API_VERSION}"):

@@ -8,7 +8,12 @@ from kube32_sim.features.preview.results import CandidatePod, PreviewError
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.kestrel.models import NODE, ZONE, Taint, Term, Toleration
 from kube32_sim.scheduler.kestrel.translation.affinity import NAMESPACE
-from kube32_sim.scheduler.kestrel.translation.objects import translate_node, translate_pod, validate_new_pod
+from kube32_sim.scheduler.kestrel.translation.objects import (
+    FITTED_RESOURCES,
+    translate_node,
+    translate_pod,
+    validate_new_pod,
+)
 from tests.integration.features.preview.translated import (
     REQUIRED,
     TOPOLOGY_KEYS,
@@ -23,9 +28,11 @@ from tests.integration.features.preview.translated import (
 )
 from tests.support import objects
 
+# These two are in Kestrel's own format, where `cpu` is in millicores and `mem` is in MiB.
 NODE_SPEC = {"cpu": 4000, "mem": 8192, "zone": "a"}
 SMALL = {"requests": {"cpu": 100, "mem": 100}}
 GIB = 2**30
+UNLIMITED_PINS = 2**31  # Only a board limits the pins that its pods hold.
 
 
 def node_to_translate(allocatable=None, capacity=None, labels=None, **spec):
@@ -52,11 +59,14 @@ def test_node_translation_keeps_zone_labels_hard_taints_and_allocatable():
     )
     assert (result.name, result.zone, result.labels) == ("n", "z", labels)
     assert result.taints == (Taint("a", "", "NoSchedule"), Taint("c", "v", "NoExecute"))
-    assert result.free == result.capacity == (3920, 7 * GIB, 0, 0, 0, 0, 0, 0, 0, 1 << 31, 0)
+    assert result.free == result.capacity
+    capacity = dict(zip(FITTED_RESOURCES, result.capacity, strict=True))
+    nonzero = {name: amount for name, amount in capacity.items() if amount != 0}
+    assert nonzero == {"cpu": 3920, "memory": 7 * GIB, "held pins": UNLIMITED_PINS}
 
 
 @pytest.mark.parametrize(
-    ("allocatable", "capacity", "expected"),
+    ("allocatable", "capacity", "millicores_and_bytes"),
     [
         ({"cpu": "1", "memory": "1Ki"}, {"cpu": "2", "memory": "2Ki"}, (1000, 1024)),
         ({}, {"cpu": "2", "memory": "2Ki"}, (2000, 2048)),
@@ -66,8 +76,8 @@ def test_node_translation_keeps_zone_labels_hard_taints_and_allocatable():
         (None, None, (0, 0)),
     ],
 )
-def test_allocatable_falls_back_to_capacity_then_zero(allocatable, capacity, expected):
-    assert translate_valid_node(node_to_translate(allocatable, capacity)).free[:2] == expected
+def test_allocatable_falls_back_to_capacity_then_zero(allocatable, capacity, millicores_and_bytes):
+    assert translate_valid_node(node_to_translate(allocatable, capacity)).free[:2] == millicores_and_bytes
 
 
 def test_cordoned_node_gets_unschedulable_taint():

@@ -73,16 +73,16 @@ def _compile_webhook(configuration_name: str, webhook: JsonObject) -> Webhook:
     name = webhook["name"]
     supported = (entry for entry in webhook.get("admissionReviewVersions") or () if entry in REVIEW_VERSIONS)
     return Webhook(
-        (configuration_name, name),
-        name,
-        webhook.get("clientConfig") or {},
-        build_webhook_matcher(webhook),
-        next(supported, ""),
-        webhook.get("timeoutSeconds", DEFAULT_TIMEOUT),
-        webhook.get("failurePolicy") == "Ignore",
-        webhook.get("reinvocationPolicy") == "IfNeeded",
-        webhook.get("sideEffects") in DRY_RUN_SIDE_EFFECTS,
-        webhook.get("matchConditions") or (),
+        key=(configuration_name, name),
+        name=name,
+        client_config=webhook.get("clientConfig") or {},
+        matcher=build_webhook_matcher(webhook),
+        version=next(supported, ""),
+        timeout=webhook.get("timeoutSeconds", DEFAULT_TIMEOUT),
+        fail_open=webhook.get("failurePolicy") == "Ignore",
+        reinvoke=webhook.get("reinvocationPolicy") == "IfNeeded",
+        supports_dry_run=webhook.get("sideEffects") in DRY_RUN_SIDE_EFFECTS,
+        raw_conditions=webhook.get("matchConditions") or (),
     )
 
 
