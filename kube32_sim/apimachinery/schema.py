@@ -14,6 +14,7 @@ from pathlib import Path
 import orjson
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.unmocked import read_real_file
 
 OBJECT_META = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"
 
@@ -44,7 +45,7 @@ def register(provider: Callable[[], Mapping[str, JsonObject]]) -> None:
 def get_all_definitions() -> Mapping[str, JsonObject]:
     """Return all definitions by key. The result is shared and must not be modified."""
     try:
-        compressed = _FILE.read_bytes()
+        compressed = read_real_file(_FILE)
     except FileNotFoundError:
         raise RuntimeError(f"{_FILE} is missing; reinstall kube32-sim, or in a clone, `git restore` the file") from None
     definitions: dict[str, JsonObject] = orjson.loads(gzip.decompress(compressed))

@@ -18,6 +18,7 @@ import orjson
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.unmocked import read_real_file
 from kube32_sim.apimachinery.validation.names import validate_label_value, validate_qualified_name
 from kube32_sim.apis.core.node_state import BOARD_LABEL, CONTROL_PLANE_LABEL, WORKER_LABEL, get_node_type_name
 from kube32_sim.apis.kube32.node_files import CARD_RESOURCE
@@ -162,7 +163,7 @@ def get_builtin_node_types() -> dict[str, NodeType]:
 @lru_cache
 def load_board_types() -> dict[str, NodeType]:
     """Load the built-in board types by name."""
-    tables = tomllib.loads(Path(__file__).with_name("boards.toml").read_text(encoding="utf-8"))
+    tables = tomllib.loads(read_real_file(Path(__file__).with_name("boards.toml")).decode())
     return {name: _BoardParser(name, table).parse() for name, table in tables.items()}
 
 

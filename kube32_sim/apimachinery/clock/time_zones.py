@@ -4,16 +4,23 @@ from __future__ import annotations
 
 from datetime import UTC, tzinfo
 from functools import cache
+from io import BytesIO
+
+from kube32_sim.apimachinery.util.unmocked import read_real_file
 
 _DEFAULT_NAMES = ("", "Local", "UTC")
 
 
-@cache
-def _load_names() -> frozenset[str]:
+def _read_tzdata(path: str) -> bytes:
     # Import this late, so that clusters that use no time zones start faster.
     from importlib.resources import files
 
-    return frozenset(files("tzdata").joinpath("zones").read_text(encoding="utf-8").split())
+    return read_real_file(str(files("tzdata").joinpath(path)))
+
+
+@cache
+def _load_names() -> frozenset[str]:
+    return frozenset(_read_tzdata("zones").decode().split())
 
 
 def is_known_time_zone(name: str) -> bool:
@@ -28,9 +35,7 @@ def load_time_zone(name: str) -> tzinfo:
         return UTC
     if not is_known_time_zone(name):
         raise ValueError(f"unknown time zone {name}")
-    # Import these late, so that clusters that use no time zones start faster.
-    from importlib.resources import files
+    # Import this late, so that clusters that use no time zones start faster.
     from zoneinfo import ZoneInfo
 
-    with files("tzdata").joinpath(f"zoneinfo/{name}").open("rb") as file:
-        return ZoneInfo.from_file(file)
+    return ZoneInfo.from_file(BytesIO(_read_tzdata(f"zoneinfo/{name}")))

@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime
 from importlib.machinery import BuiltinImporter, ModuleSpec
+from io import FileIO
 from stat import S_ISREG
 from types import BuiltinFunctionType
 from typing import Any
@@ -36,6 +37,12 @@ def is_file(path: str | os.PathLike[str]) -> bool:
         return S_ISREG(unmocked_os.stat(path).st_mode)
     except (OSError, ValueError):
         return False
+
+
+def read_real_file(path: str | os.PathLike[str]) -> bytes:
+    """Return the content of a file on the host, even under pyfakefs or a mock of `open`."""
+    with FileIO(path) as file:
+        return file.readall()
 
 
 @contextmanager

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.unmocked import read_real_file
 from kube32_sim.apis.rbac import GROUP
 from kube32_sim.apis.rbac.aggregation import aggregate_rules
 
@@ -37,7 +38,7 @@ class BootstrapObject(NamedTuple):
 @cache
 def load_bootstrap_objects() -> tuple[BootstrapObject, ...]:
     """Return the default roles and bindings in dependency order. The result is cached; do not modify it."""
-    data = tomllib.loads(Path(__file__).with_name("bootstrap_roles.toml").read_text(encoding="utf-8"))
+    data = tomllib.loads(read_real_file(Path(__file__).with_name("bootstrap_roles.toml")).decode())
     controllers = {CONTROLLER_PREFIX + name: text for name, text in data["controllers"].items()}
     roles = [_build_role(name, "", text) for name, text in {**data["cluster-roles"], **controllers}.items()]
     for name, aggregate_to in data["aggregated"].items():

@@ -15,6 +15,7 @@ from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.util.metrics import ClusterMetrics, Histogram
+from kube32_sim.apimachinery.util.unmocked import read_real_file, unmocked_os
 from kube32_sim.apiserver.metrics.requests import RequestMetrics
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.watch import WatchBroadcaster
@@ -203,15 +204,14 @@ class MetricsCollector:
 
 
 def _collect_procfs() -> Iterator[Metric]:
-    with open("/proc/self/statm", encoding="ascii") as file:
-        pages = file.read().split()
+    pages = read_real_file("/proc/self/statm").split()
     size = mmap.PAGESIZE
     help_text = "Resident memory size in bytes."
     yield build_family("process_resident_memory_bytes", "gauge", help_text, [({}, int(pages[1]) * size)])
     yield build_family(
         "process_virtual_memory_bytes", "gauge", "Virtual memory size in bytes.", [({}, int(pages[0]) * size)]
     )
-    count = len(os.listdir("/proc/self/fd")) - 1  # exclude the descriptor that listdir opens
+    count = len(unmocked_os.listdir("/proc/self/fd")) - 1  # exclude the descriptor that listdir opens
     yield build_family("process_open_fds", "gauge", "Number of open files and connections.", [({}, count)])
 
 

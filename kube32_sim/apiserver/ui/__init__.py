@@ -17,6 +17,7 @@ from pathlib import Path
 from aiohttp import web
 
 from kube32_sim.apimachinery.errors import method_not_allowed
+from kube32_sim.apimachinery.util.unmocked import read_real_file, unmocked_os
 from kube32_sim.apiserver.endpoints.responses import build_plain_not_found_response
 
 ROOT = "/ui"
@@ -46,9 +47,9 @@ class _StaticFile:
 def load_files() -> dict[str, _StaticFile]:
     """Load all static files, keyed by URL path."""
     files = {}
-    for path in sorted(STATIC_DIR.iterdir()):
+    for path in sorted(STATIC_DIR / name for name in unmocked_os.listdir(STATIC_DIR)):
         if path.suffix in _CONTENT_TYPES:
-            content = path.read_bytes()
+            content = read_real_file(path)
             etag = f'"{hashlib.sha256(content).hexdigest()[:32]}"'
             name = "" if path.name == "index.html" else path.name
             files[f"{ROOT}/{name}"] = _StaticFile(content, _CONTENT_TYPES[path.suffix], etag)

@@ -400,3 +400,41 @@ def test_cluster_starts_beside_a_version_of_pyfakefs_that_cannot_be_asked(suite:
     """
     suite.write(conftest=old_version, test_it="def test_it(kube32): pass")
     suite.run().assert_outcomes(passed=1)
+
+
+FIRST_READS = """
+from http.client import HTTPConnection
+import pytest
+
+PROTOBUF = "application/vnd.kubernetes.protobuf"
+
+@pytest.fixture(params=["first under pyfakefs", "again under pyfakefs", "afterwards"])
+def cluster(request, kube32):
+    if request.param != "afterwards":
+        request.getfixturevalue("fs")
+    return kube32
+
+@pytest.mark.parametrize(
+    ("path", "accept"),
+    [("/api/v1/nodes", PROTOBUF), ("/ui/", "*/*"), ("/metrics", "*/*"), ("/openapi/v3/api/v1", "*/*")],
+)
+def test_request(cluster, path, accept):
+    connection = HTTPConnection(cluster.url.removeprefix("http://"))
+    connection.request("GET", path, headers={"Accept": accept})
+    response = connection.getresponse()
+    response.read()
+    connection.close()
+    assert response.status == 200
+
+def test_time_zone(cluster):
+    pod = {"restartPolicy": "Never", "containers": [{"name": "c", "image": "busybox"}]}
+    spec = {"schedule": "* * * * *", "timeZone": "Asia/Tokyo", "jobTemplate": {"spec": {"template": {"spec": pod}}}}
+    cluster.create({"apiVersion": "batch/v1", "kind": "CronJob", "metadata": {"name": "tick"}, "spec": spec})
+    cluster.advance("90s")
+    assert cluster.list("jobs")
+"""
+
+
+def test_running_cluster_reads_its_data_files_under_pyfakefs(suite: Suite) -> None:
+    suite.write(test_it=FIRST_READS)
+    suite.run(PLUGIN, "-okube32_profile=kubernetes", "-okube32_clock=virtual").assert_outcomes(passed=15)

@@ -13,6 +13,8 @@ from typing import TYPE_CHECKING, Any, Literal
 
 import orjson
 
+from kube32_sim.apimachinery.util.unmocked import read_real_file
+
 if TYPE_CHECKING:
     from google.protobuf.descriptor_pb2 import DescriptorProto, FieldDescriptorProto, FileDescriptorProto
     from google.protobuf.message import Message
@@ -108,9 +110,8 @@ class Field:
 
 @cache
 def _load_table() -> dict[str, list[tuple[int, str, str]]]:
-    table: dict[str, list[tuple[int, str, str]]] = orjson.loads((Path(__file__).parent / "fields.json").read_bytes())[
-        "messages"
-    ]
+    content = read_real_file(Path(__file__).with_name("fields.json"))
+    table: dict[str, list[tuple[int, str, str]]] = orjson.loads(content)["messages"]
     return table
 
 
