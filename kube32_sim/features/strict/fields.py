@@ -154,9 +154,17 @@ _UNUSED_BY_MODULE = Field("a board ignores this field", When.WITH_MODULE, "remov
 
 _IMMUTABLE = Field("kube32 still accepts changes to this object", When.WITH_STRICT, "leave the field out").unless(False)
 _BINARY_DATA = Field("no pod on a board can read these values", When.WITH_STRICT, "put them in data, as text")
-_OUTSIDE_ADDRESS = Field("a board does not serve a Service there", When.WITH_STRICT, "expose it with an Ingress")
+_OUTSIDE_ADDRESS = Field(
+    "a board does not serve a Service there",
+    When.WITH_STRICT,
+    "expose it with an Ingress, and under the baseline firmware set targetPort to 7000 to reach pods on workers",
+)
 _ALIAS = Field("a board does not follow this alias", When.WITH_STRICT, "call the host by its own name")
-_ROUTING = Field("a board spreads calls evenly over the ready pods", When.WITH_STRICT, "remove the field")
+_ROUTING = Field(
+    "a board sends every call to the first ready pod on the caller's node, and rotates calls only if there is none",
+    When.WITH_STRICT,
+    "remove the field",
+)
 _LOAD_BALANCER = Field("kube32 has no load balancers", other_warning="for the type LoadBalancer")
 _READ_WITHOUT_DEFAULT = Field("read, but never filled in", other_warning="in strict mode, if it is missing")
 
