@@ -29,10 +29,14 @@ class _ReminderHandler(logging.Handler):
     @pytest.hookimpl(trylast=True)
     def pytest_runtest_teardown(self) -> None:
         while self._texts:
-            with warnings.catch_warnings():
-                warnings.simplefilter("always")
-                # Pytest prints warnings with the same text and location once, even if several xdist workers send them.
-                warnings.warn_explicit(self._texts.pop(), ApiWarning, "kube32-sim", 0)
+            # Pytest prints warnings with the same text and location once, even if several xdist workers send them.
+            issue = partial(warnings.warn_explicit, self._texts.pop(), ApiWarning, "kube32-sim", 0)
+            try:
+                issue()
+            except ApiWarning:  # A filter may hide a reminder, but may not turn it into an error.
+                with warnings.catch_warnings():
+                    warnings.simplefilter("always")
+                    issue()
 
 
 def ensure_reminders(config: pytest.Config) -> None:

@@ -94,8 +94,9 @@ class StrictFilter:
             self._has_reminded = True
             reminder_log.warning(
                 "on real boards, the official Python client raises when it reads a Node or a started pod, because "
-                "kube32 omits imageID and most of nodeInfo; pass _preload_content=False and parse the JSON, as in the "
-                'guide "Move from the simulator to real boards"'
+                "kube32 omits imageID and most of nodeInfo; pass _preload_content=False and parse the JSON, or watch "
+                'with Watch("object"), as in the guide "Move from the simulator to real boards"; to hide this '
+                'reminder in pytest, add "ignore:on real boards, the official Python client" to filterwarnings'
             )
 
 

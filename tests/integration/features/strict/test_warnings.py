@@ -122,6 +122,7 @@ async def test_python_client_is_reminded_once_when_it_reads_nodes_or_pods(api, c
     for path in (NODE, "/api/v1/pods"):
         await api("GET", path, User_Agent=agent)
     assert caplog.text.count("imageID") == count
+    assert caplog.text.count('Watch("object")') == count
 
 
 @pytest.mark.parametrize("path", ["manifests", "examples/agent.yaml"])
