@@ -83,7 +83,9 @@ def wrap_with_warnings(
     blobs: BlobStore, rules: WarningRules, handler: HandlerFunc, endpoint: Endpoint, target: RequestTarget
 ) -> HandlerFunc:
     """Wrap a request handler so that it warns about a write that real kube32 would treat differently."""
-    if endpoint.verb in READ_VERBS or not target.resource_type.is_stored:
+    # A Binding is not stored, but changes a pod. A review changes nothing, and tests use one to check a Role.
+    changes_objects = target.resource_type.is_stored or target.resource_type.kind == "Binding"
+    if endpoint.verb in READ_VERBS or not changes_objects:
         return handler
     has_pod_spec = not endpoint.subresource and target.resource_type.group_resource in IGNORED_FIELDS
 
