@@ -41,6 +41,11 @@ from kube32_sim.features.snapshot.handback import wrap_with_handback
 from kube32_sim.features.status_reports import StatusReports
 from kube32_sim.features.strict.filter import StrictFilter
 from kube32_sim.features.strict.ignored_fields import WarningRules
+from kube32_sim.features.strict.misread_requests import (
+    wrap_with_dry_run_warning,
+    wrap_with_put_warning,
+    wrap_with_stream_warning,
+)
 from kube32_sim.features.strict.warnings import wrap_with_lock_warning, wrap_with_read_warning, wrap_with_warnings
 from kube32_sim.options import ServeOptions
 from kube32_sim.scheduler.algorithms import load_algorithm
@@ -128,6 +133,9 @@ def _list_middleware(profile: Profile, backend: ApiBackend, faults: FaultMiddlew
         middleware.append(partial(wrap_with_warnings, backend.registry.blobs, rules))
         middleware.append(wrap_with_read_warning)
         middleware.append(wrap_with_lock_warning)
+        middleware.append(wrap_with_dry_run_warning)
+    if profile.api.strict:
+        middleware += [wrap_with_stream_warning, wrap_with_put_warning]
     return middleware
 
 

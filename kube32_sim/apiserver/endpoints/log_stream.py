@@ -8,7 +8,6 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from aiohttp import HttpVersion11, web
-from multidict import CIMultiDict
 
 from kube32_sim.apimachinery.group_resources import NODES
 from kube32_sim.apimachinery.options import parse_log_options
@@ -17,7 +16,6 @@ from kube32_sim.apis.sim.annotations import get_node_fault
 from kube32_sim.apiserver.endpoints import websockets
 from kube32_sim.apiserver.endpoints.request_context import RequestContext
 from kube32_sim.apiserver.endpoints.responses import (
-    JSON_HEADERS,
     build_response,
     build_warning_header,
     encode_websocket_message,
@@ -149,7 +147,7 @@ class _LogWebSocket(websockets.OutputWebSocket):
 def _create_response(context: RequestContext) -> web.StreamResponse:
     if websockets.is_requested(context):
         return _LogWebSocket(context)
-    response = web.StreamResponse(headers=CIMultiDict(JSON_HEADERS))
+    response = web.StreamResponse(headers=context.stream_headers)
     response.headers["Content-Type"] = TEXT_CONTENT_TYPE
     if context.request.version >= HttpVersion11:
         response.enable_chunked_encoding()

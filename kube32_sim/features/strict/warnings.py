@@ -69,14 +69,21 @@ def wrap_with_read_warning(handler: HandlerFunc, endpoint: Endpoint, target: Req
         (text,) = _describe_rejection(error)
         if info.subresource == "status" and error.code == 404:
             text += "; read the object itself, which includes its status"
-        header = build_warning_header(text)
-        context.stream_headers.add(*header)
-        response = await handler(context, accept)
-        if header not in response.headers.items():  # Only lists and streams start from the stream headers.
-            response.headers.add(*header)
-        return response
+        return await read_with_warning(handler, context, accept, text)
 
     return handle_read
+
+
+async def read_with_warning(
+    handler: HandlerFunc, context: RequestContext, accept: str, text: str
+) -> web.StreamResponse:
+    """Handle a read and add a warning to its response, even if that is a stream, which sends its headers early."""
+    header = build_warning_header(text)
+    context.stream_headers.add(*header)
+    response = await handler(context, accept)
+    if header not in response.headers.items():  # Only lists and streams start from the stream headers.
+        response.headers.add(*header)
+    return response
 
 
 def wrap_with_warnings(
