@@ -22,7 +22,7 @@ EXAMPLES = {
         r'set_behavior(image="db:*", duration="forever", exec=[{"command": "pg_isready*", "stdout": "ok\n"}])',
     ),
     "fault": (
-        'fault("pod/web", "evict")',
+        'fault("pod/web", "evict")  # only on a Linux node',
         'fault("pod/web", "crash", 3)  # its running container exits with 3; also "oom"',
         'fault("node/NODE", "stopped")  # the node is lost until heal("node/NODE")',
     ),
