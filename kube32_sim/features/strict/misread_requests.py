@@ -79,8 +79,8 @@ def wrap_with_put_warning(handler: HandlerFunc, endpoint: Endpoint, target: Requ
         # The strict filter sets `context.strict` inside the handler, unless the client is exempt.
         if context.strict and (missing := await _list_missing_fields(context)):
             text = (
-                "kube32 stores the body of a PUT as it is, so on real boards the object would lose these fields: "
-                f"{', '.join(missing)}; set them in the body, or use PATCH"
+                f"kube32 stores the body of a PUT as it is, so on real boards the {target.resource_type.kind} would "
+                f"lose these fields: {', '.join(missing)}; set them in the body, or use PATCH"
             )
             response.headers.add(*build_warning_header(text))
         return response

@@ -131,7 +131,7 @@ async def test_value_that_means_the_same_on_a_board_gets_no_warning(api, path, v
 async def test_put_is_told_which_fields_it_lacks(api, body, missing):
     response = await api("PUT", f"{CONFIG_MAPS}/meter", body)
     assert response.status == 200
-    assert f"would lose these fields: {missing}; set them" in response.header("Warning")
+    assert f"the ConfigMap would lose these fields: {missing}; set them" in response.header("Warning")
 
 
 @pytest.mark.parametrize(
