@@ -39,6 +39,14 @@ def is_file(path: str | os.PathLike[str]) -> bool:
         return False
 
 
+def is_link(path: str | os.PathLike[str]) -> bool:
+    """Return whether a path is a symbolic link or, on Windows, a junction."""
+    try:
+        return bool(unmocked_os.readlink(path))
+    except (OSError, ValueError):
+        return False
+
+
 def read_real_file(path: str | os.PathLike[str]) -> bytes:
     """Return the content of a file on the host, even under pyfakefs or a mock of `open`."""
     with FileIO(path) as file:

@@ -23,6 +23,7 @@ from weakref import WeakKeyDictionary
 
 import pytest
 
+from kube32_sim.apimachinery.util.unmocked import is_link, unmocked_os
 from kube32_sim.testing.environment import CLUSTER_SELECTORS, build_proxy_exemption, has_proxy
 from kube32_sim.testing.isolation.address import ProcessAddress
 from kube32_sim.testing.isolation.libraries import PACKAGES, ClientSettings, ImportHook
@@ -217,11 +218,9 @@ class Defaults:
 
         Through such a link, we would overwrite the user's real kubeconfig, and later tests could reach its clusters.
         """
-        for name in ("home", "home/.kube"):
-            path = self._directory / name
-            # Compare the resolved paths, because `is_symlink` would miss a junction on Windows.
-            if Path(os.path.realpath(path)) != Path(os.path.realpath(self._directory), name):
-                path.unlink()
+        for path in (self._directory / "home", self._directory / "home/.kube"):
+            if is_link(path):
+                unmocked_os.unlink(path)
 
     def _replace_file(self, path: Path, content: bytes) -> None:
         """Give a file this content atomically, because threads of the code under test may read it at any moment."""

@@ -460,6 +460,18 @@ def test_link_from_the_private_home_is_removed_and_its_target_kept(
     assert (tmp_path / ".kube/config").read_text() == "the user's"
 
 
+@pytest.mark.parametrize("mocked", ["os.unlink", "os.readlink", "os.path.realpath", "pathlib.Path.unlink"])
+def test_mock_does_not_keep_a_link_in_the_private_home(defaults: Defaults, tmp_path: Path, mocked: str) -> None:
+    (tmp_path / "config").write_text("the user's")
+    defaults.enter()
+    (Path.home() / ".kube").rename(tmp_path / "discarded")
+    (Path.home() / ".kube").symlink_to(tmp_path)
+    with patch(mocked) as mock:
+        defaults.enter()
+    mock.assert_not_called()
+    assert (tmp_path / "config").read_text() == "the user's"
+
+
 def test_fork_does_not_change_the_home_of_its_parent(
     defaults: Defaults, address: ProcessAddress, tmp_path: Path
 ) -> None:
