@@ -127,11 +127,11 @@ class ContainerVolumes:
     def check_device_paths(self, working_dir: str) -> None:
         """Raise LaunchError if the program would take a file or disk of the host for a block volume."""
         for device in self._spec.get("volumeDevices") or ():
-            path = os.path.join(working_dir, device["devicePath"])  # Only a Linux node rejects a relative path.
+            path = Path(working_dir, device["devicePath"])  # Only a Linux node rejects a relative path.
             if os.path.lexists(path):
                 raise LaunchError(
                     f'the block volume "{device["name"]}" in volumeDevices is not simulated, so the program would use '
-                    f'the host\'s own "{path}"; use volumeMounts instead, or a devicePath that the host does not have'
+                    f'the host\'s own "{path}"; use volumeMounts instead, or an unused devicePath below /dev'
                 )
             self._warn(f'it has no device at "{path}", because a local program gets no volumeDevices')
 

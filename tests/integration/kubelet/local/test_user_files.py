@@ -96,16 +96,17 @@ def create_block_volume(cluster: Kube32) -> None:
     cluster.create(manifest("PersistentVolumeClaim", "disk", spec=spec | {"resources": {"requests": size}}))
 
 
-def attach_block_volume(script: str, path: Path) -> JsonObject:
+def attach_block_volume(script: str, path: Path | str) -> JsonObject:
     container = {"volumeDevices": [{"name": "disk", "devicePath": str(path)}]}
     volumes = [{"name": "disk", "persistentVolumeClaim": {"claimName": "disk"}}]
     return build_local_pod(script, container=container, volumes=volumes)
 
 
 @pytest.mark.usefixtures("any_system")
-def test_block_volume_on_a_path_of_the_host_is_a_start_error(canary: Path, cluster: Kube32) -> None:
+@pytest.mark.parametrize("suffix", ["", "/"])
+def test_block_volume_on_a_path_of_the_host_is_a_start_error(canary: Path, cluster: Kube32, suffix: str) -> None:
     create_block_volume(cluster)
-    cluster.create(attach_block_volume(f"echo formatted > {canary}", canary))
+    cluster.create(attach_block_volume(f"echo formatted > {canary}", f"{canary}{suffix}"))
     terminated = wait_for_exit(cluster)
     assert canary.read_text() == ""
     assert terminated["reason"] == "StartError"
