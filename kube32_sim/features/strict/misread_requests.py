@@ -12,6 +12,7 @@ from kube32_sim.apimachinery.group_resources import DEPLOYMENTS, LEASES, NODES
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.paths import Endpoint, RequestTarget, parse_bool_param
 from kube32_sim.apimachinery.serializer import negotiation
+from kube32_sim.apimachinery.util.offload import run_step
 from kube32_sim.apiserver.endpoints import bodies
 from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext
 from kube32_sim.apiserver.endpoints.responses import build_warning_header
@@ -47,7 +48,8 @@ def wrap_with_dry_run_warning(handler: HandlerFunc, endpoint: Endpoint, target: 
 
 async def _has_dry_run_in_body(request: web.BaseRequest) -> bool:
     encoding = negotiation.get_body_encoding(request.headers.get(hdrs.CONTENT_TYPE, ""))
-    eviction = bodies.decode_untyped(await request.read(), encoding, ("policy/v1", "Eviction"))
+    data = await request.read()
+    eviction = await run_step(bodies.decode_untyped, data, encoding, ("policy/v1", "Eviction"), size=len(data))
     return bool(get_nested(eviction, "deleteOptions.dryRun"))
 
 

@@ -1,10 +1,14 @@
 """Test the warnings about requests that a board takes for something else."""
 
+import threading
+
 import pytest
 import yaml
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.serializer import protobuf
+from kube32_sim.apimachinery.util.offload import LARGE_INPUT_BYTES
+from kube32_sim.apiserver.endpoints import bodies
 from kube32_sim.cluster.engine import Engine
 from tests.support.kube32_api import WORKER, wasm_pod
 from tests.support.objects import workload
@@ -48,13 +52,29 @@ async def test_eviction_with_dry_run_only_in_its_body_gets_a_warning(api):
 
 @with_options({})
 async def test_dry_run_is_found_in_yaml_and_protobuf(api):
-    bodies = {
+    encoded = {
         "application/yaml": yaml.dump(DRY_RUN).encode(),
         PROTOBUF: protobuf.encode("policy/v1", "Eviction", DRY_RUN),
     }
-    for content_type, body in bodies.items():
+    for content_type, body in encoded.items():
         response = await api("POST", f"{POD}/eviction", body, Content_Type=content_type)
         assert "--dry-run=client" in " ".join(response.headers["warning"])
+
+
+@with_options({})
+async def test_large_eviction_is_not_decoded_on_the_event_loop(api, monkeypatch):
+    threads = []
+    decode = bodies.decode_untyped
+
+    def record_thread(*arguments):
+        threads.append(threading.current_thread())
+        return decode(*arguments)
+
+    monkeypatch.setattr(bodies, "decode_untyped", record_thread)
+    body = yaml.dump(DRY_RUN).encode().ljust(LARGE_INPUT_BYTES)
+    await api("POST", f"{POD}/eviction", body, Content_Type="application/yaml")
+    assert threads
+    assert threading.current_thread() not in threads
 
 
 @with_options({})
