@@ -122,6 +122,7 @@ def build_spec(**container_fields) -> JsonObject:
     return {"containers": [objects.container(**container_fields)]}
 
 
+BINARY_ANNOTATION = {"fieldRef": {"fieldPath": "metadata.annotations['binary']"}}
 UNKNOWN_CONTAINER = {"resourceFieldRef": {"containerName": "other", "resource": "limits.cpu"}}
 
 
@@ -134,6 +135,7 @@ UNKNOWN_CONTAINER = {"resourceFieldRef": {"containerName": "other", "resource": 
         (build_spec(env=[{"name": "A", "value": "\0"}]), "StartError"),
         (build_spec(envFrom=[{"configMapRef": {"name": "binary"}}]), "StartError"),
         (build_spec(env=[{"name": "A", "valueFrom": UNKNOWN_CONTAINER}]), "CreateContainerConfigError"),
+        (build_spec(env=[{"name": "A", "valueFrom": BINARY_ANNOTATION}]), "StartError"),
         (objects.pod_spec(activeDeadlineSeconds=1), "DeadlineExceeded"),
         (objects.pod_spec(restartPolicy="Never"), "run until the pod is deleted"),
         (objects.pod_spec(hostUsers=False), "supports user namespaces"),
@@ -144,13 +146,15 @@ async def test_bare_pod_gets_the_findings_of_a_linux_node(spec: JsonObject, find
     async with Engine(profile="kestrel", clock="virtual", nodes="linux=1") as cluster:
         await cluster.client.create(CONFIG_MAPS, "default", {"metadata": {"name": "binary"}, "data": {"A": "\0"}})
         pod = objects.pod("new", spec=spec)
+        pod["metadata"]["annotations"] = {"binary": "\0"}
         await preview_both_ways(cluster, pod)
         assert finding in str(await preview(cluster, pods=[pod]))
 
 
 async def test_plain_pod_on_a_linux_node_needs_no_copy_of_the_cluster(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delattr(resource, "open_copy")
-    spec = build_spec(image="nginx", env=[{"name": "A", "value": "1"}, {"name": "EMPTY"}])
+    pod_name = {"name": "POD", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}}
+    spec = build_spec(image="nginx", env=[{"name": "A", "value": "1"}, {"name": "EMPTY"}, pod_name])
     async with Engine(profile="kestrel", clock="virtual", nodes="linux=1") as cluster:
         status = await preview(cluster, pods=[objects.pod("new", spec=spec)])
     assert status["placements"][0]["node"] == "linux-0"

@@ -175,9 +175,18 @@ def _may_fail_start_checks(container: JsonObject) -> bool:
         or container["terminationMessagePath"] != "/dev/termination-log"
         # Only a kubelet resolves the values that come from elsewhere.
         or container.get("envFrom")
-        or any(variable.get("valueFrom") for variable in variables)
+        or any(map(_may_get_invalid_value, variables))
         or any(check_strings(["entrypoint"], {variable["name"]: variable.get("value", "") for variable in variables}))
     )
+
+
+def _may_get_invalid_value(variable: JsonObject) -> bool:
+    """Return whether a variable's `valueFrom` could fail, or give a value that no process can have."""
+    source = variable.get("valueFrom") or {}
+    if field := source.get("fieldRef"):
+        # Validation keeps the pod's other fields short, and free of null bytes.
+        return "annotations" in field["fieldPath"]
+    return bool(source)
 
 
 def _exceeds_request(pod: JsonObject) -> bool:
