@@ -49,8 +49,9 @@ def check_or_create(path: Path, open_files: Collection[FileId]) -> FileId:
     if not path.parent.is_dir():
         raise StoreError(f"--store: directory {path.parent} does not exist; create it, or use another file")
     # SQLite deletes or overwrites whatever it finds under these names, next to the target of a link.
-    wal = Path(f"{os.path.realpath(path)}-wal")
-    journal = Path(f"{os.path.realpath(path)}-journal")
+    target = Path(os.path.realpath(path))
+    wal = Path(f"{target}-wal")
+    journal = Path(f"{target}-journal")
     try:
         check_replaceable(wal, _check_wal)
         check_replaceable(journal, _check_journal if path.exists() else lambda _: "belongs to no store")
@@ -61,7 +62,7 @@ def check_or_create(path: Path, open_files: Collection[FileId]) -> FileId:
             f"--store: {path} is missing or empty, but {wal} contains acknowledged writes (nothing was "
             "changed); restore the database file, or delete the WAL file to start with an empty store"
         )
-    created = _create_file(path)
+    created = not path.exists() and _create_file(target)
     info = path.stat()
     if stat.S_ISDIR(info.st_mode):
         raise StoreError(f"--store: {path} is a directory; specify a file")
@@ -168,11 +169,12 @@ class StoreFile:
     """
 
     def __init__(self, path: Path) -> None:
-        # SQLite keeps its log next to the target of a link. Other paths keep the user's spelling, for messages.
-        is_indirect = os.path.islink(path) or ".." in path.parts
-        self.path = Path(os.path.realpath(path)) if is_indirect else path.absolute()
+        full = path.absolute()
+        self.path = full.parent.resolve() / full.name if ".." in full.parts else full
+        # Open the target of a link, so that SQLite keeps its log next to that on every system.
+        self._target = os.path.realpath(self.path)
         self._identity = (0, 0)
-        self._paths = str(self.path), f"{self.path}-wal"
+        self._paths = str(self.path), f"{self._target}-wal"
         self._sizes: dict[str, tuple[FileId, int]] = {}  # identity and size after the last commit
         try:
             self._open()
@@ -188,7 +190,7 @@ class StoreFile:
         existed = self.path.exists()
         identity = check_or_create(self.path, _open_files)
         database = self._database = sqlite3.connect(
-            self.path, timeout=_BUSY_TIMEOUT, isolation_level=None, check_same_thread=False
+            self._target, timeout=_BUSY_TIMEOUT, isolation_level=None, check_same_thread=False
         )
         for setting in _SETTINGS:
             database.execute(f"PRAGMA {setting}")

@@ -87,6 +87,13 @@ async def test_store_behind_a_link_is_written_and_reopened(tmp_path: Path, targe
     assert target.stat().st_mode & 0o777 == 0o600
 
 
+@pytest.mark.parametrize("target", ["notes.txt", "missing/store", "link"])
+def test_error_names_the_link_that_the_user_gave(tmp_path: Path, target: str) -> None:
+    (tmp_path / "notes.txt").write_text("remember the milk")
+    (link := tmp_path / "link").symlink_to(target)
+    assert open_error(link).startswith(f"--store: {link} ")
+
+
 async def test_store_uses_full_sync_and_exclusive_locking(tmp_path: Path) -> None:
     store = open_store(tmp_path / "store")
     database = store.journal._file.database
