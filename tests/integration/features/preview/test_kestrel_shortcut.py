@@ -136,6 +136,7 @@ UNKNOWN_CONTAINER = {"resourceFieldRef": {"containerName": "other", "resource": 
         (build_spec(envFrom=[{"configMapRef": {"name": "binary"}}]), "StartError"),
         (build_spec(env=[{"name": "A", "valueFrom": UNKNOWN_CONTAINER}]), "CreateContainerConfigError"),
         (build_spec(env=[{"name": "A", "valueFrom": BINARY_ANNOTATION}]), "StartError"),
+        (build_spec(env=[{"name": "A", "value": "x" * 1000}, {"name": "B", "value": "$(A)" * 140}]), "too long"),
         (objects.pod_spec(activeDeadlineSeconds=1), "DeadlineExceeded"),
         (objects.pod_spec(restartPolicy="Never"), "run until the pod is deleted"),
         (objects.pod_spec(hostUsers=False), "supports user namespaces"),

@@ -181,12 +181,12 @@ def _may_fail_start_checks(container: JsonObject) -> bool:
 
 
 def _may_get_invalid_value(variable: JsonObject) -> bool:
-    """Return whether a variable's `valueFrom` could fail, or give a value that no process can have."""
+    """Return whether resolving a variable could fail, or give a value that no process can have."""
     source = variable.get("valueFrom") or {}
     if field := source.get("fieldRef"):
         # Validation keeps the pod's other fields short, and free of null bytes.
         return "annotations" in field["fieldPath"]
-    return bool(source)
+    return bool(source) or "$(" in variable.get("value", "")  # References can make a value too long.
 
 
 def _exceeds_request(pod: JsonObject) -> bool:
