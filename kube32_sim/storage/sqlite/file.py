@@ -172,9 +172,12 @@ class StoreFile:
         full = path.absolute()
         self.path = full.parent.resolve() / full.name if ".." in full.parts else full
         # Open the target of a link, so that SQLite keeps its log next to that on every system.
-        self._target = os.path.realpath(self.path)
+        is_link = os.path.islink(self.path)
+        self._target = os.path.realpath(self.path) if is_link else str(self.path)
         self._identity = (0, 0)
-        self._paths = str(self.path), f"{self._target}-wal"
+        self._paths = [self._target, f"{self._target}-wal"]
+        if is_link:
+            self._paths.append(str(self.path))  # If the link changes, a restart would not find later writes.
         self._sizes: dict[str, tuple[FileId, int]] = {}  # identity and size after the last commit
         try:
             self._open()

@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.storage.interface import StoreError
-from kube32_sim.storage.sqlite.file import APPLICATION_ID, FORMAT_VERSION
+from kube32_sim.storage.sqlite.file import APPLICATION_ID, FORMAT_VERSION, FileMovedError, StoreFile
 from tests.support.seeds import seeds
 from tests.support.servers import command_environment
 from tests.support.store_model import Model, step
@@ -92,6 +92,30 @@ def test_error_names_the_link_that_the_user_gave(tmp_path: Path, target: str) ->
     (tmp_path / "notes.txt").write_text("remember the milk")
     (link := tmp_path / "link").symlink_to(target)
     assert open_error(link).startswith(f"--store: {link} ")
+
+
+@pytest.mark.parametrize("moves_target", [True, False])
+def test_write_fails_once_the_link_leads_elsewhere(tmp_path: Path, moves_target: bool) -> None:
+    (link := tmp_path / "link").symlink_to("old")
+    with closing(StoreFile(link)) as file:
+        file.probe()
+        if moves_target:  # The log stays under the old name, where a restart would not find it.
+            (tmp_path / "old").rename(tmp_path / "new")
+        link.unlink()
+        link.symlink_to("new")
+        with pytest.raises(FileMovedError):
+            file.probe()
+
+
+async def test_store_stays_writable_if_its_linked_directory_moves(tmp_path: Path) -> None:
+    (tmp_path / "old").mkdir()
+    (link := tmp_path / "link").symlink_to("old")
+    store = open_store(link / "store")
+    (tmp_path / "old").rename(tmp_path / "new")
+    link.unlink()
+    link.symlink_to("new")
+    assert await store.get_or_create_private("key", lambda: b"secret") == b"secret"
+    await store.close()
 
 
 async def test_store_uses_full_sync_and_exclusive_locking(tmp_path: Path) -> None:
