@@ -91,7 +91,10 @@ class Comparison:
             self._add_difference(f"{path}/{key}", "nothing", format_value(unused[key]))
 
     def _compare_lists(self, expected: list[Any], got: list[Any], path: str) -> None:
-        in_any_order = path.endswith("/managedFields") or any(fnmatch.fnmatchcase(path, p) for p in self._unordered)
+        # Servers sort managedFields by timestamps in whole seconds, so their order depends on when a write arrives.
+        # A list that a step picks has its whole JSON pointer as one key, in which each slash is escaped.
+        is_managed_fields = path.endswith(("/managedFields", "~1managedFields"))
+        in_any_order = is_managed_fields or any(fnmatch.fnmatchcase(path, p) for p in self._unordered)
         if in_any_order and len(expected) == len(got):
             self._compare_unordered(expected, got, path)
             return
