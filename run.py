@@ -168,20 +168,26 @@ def execute(command: list[str]) -> NoReturn:
 
 def ensure_dependencies(group: str) -> None:
     """Install the "runtime" or "dev" lock file into .run-venv, unless it is up to date. "dev" includes "runtime"."""
-    wanted = compute_fingerprint()
-    if wanted in (read_stamp("dev"), read_stamp(group)):
+    if can_use_venv(group):
         return
     with hold_install_lock():
-        if wanted in (read_stamp("dev"), read_stamp(group)):
+        if can_use_venv(group):
             return  # Another process installed it while this one was waiting.
-        if must_compile_orjson() and read_stamp("runtime") != wanted:
+        wanted = compute_fingerprint()
+        has_runtime = is_installed("runtime", wanted)
+        if must_compile_orjson() and not has_runtime:
             require_orjson_compilers()
+        if not has_runtime and can_use_venv("runtime"):
+            log(
+                f"rebuilding {VENV}, because another Python made it, and the tests are to run on this one "
+                f"({platform.python_version()}); if `serve` is running, restart it afterwards"
+            )
         if read_stamp("dev"):
             group = "dev"  # Keep the test tools when rebuilding the environment.
         log(f"installing {group} dependencies into {VENV} (first run only)")
         installer = create_installer()
         packages = Path(VENV, "packages.txt")  # The environment itself may also have half-installed test tools.
-        if read_stamp("runtime") == wanted:
+        if has_runtime:
             # Leave the installed packages alone, because a server may be running from them.
             present = packages.read_text(encoding="utf-8").split()
             installer.install_locked(entry for name, entry in select_entries(group) if name not in present)
@@ -190,6 +196,29 @@ def ensure_dependencies(group: str) -> None:
             fill_venv(installer, group)
             packages.write_text("\n".join(installer.list_installed()), encoding="utf-8")
         get_stamp_path(group).write_text(wanted, encoding="ascii")
+
+
+def can_use_venv(group: str) -> bool:
+    """Return whether .run-venv is up to date for a group. Only "dev" requires that this Python has made it.
+
+    A server may be running from the environment, and a rebuild would delete the modules that it has yet to import.
+    """
+    if is_installed(group, compute_fingerprint()):
+        return True
+    has_stamp = bool(read_stamp("runtime") or read_stamp("dev"))  # Run nothing from a directory that is not ours.
+    if group == "runtime" and has_stamp:
+        with suppress(OSError, subprocess.CalledProcessError):
+            # An interpreter that has been upgraded reports another version than the stamp was computed with.
+            command = [PYTHON, "-I", "-c", "import sys; print(sys.version, end='')"]
+            version = subprocess.check_output(command, stderr=subprocess.DEVNULL, text=True)
+            return is_installed(group, compute_fingerprint(version))
+    return False
+
+
+def is_installed(group: str, fingerprint: str) -> bool:
+    """Return whether a group was installed with this fingerprint, for an interpreter that still exists."""
+    is_python_removed = os.path.islink(PYTHON) and not os.path.exists(PYTHON)
+    return fingerprint in (read_stamp("dev"), read_stamp(group)) and not is_python_removed
 
 
 def fill_venv(installer: Installer, group: str) -> None:
@@ -209,12 +238,12 @@ def get_lock_file(group: str) -> str:
     return os.path.join(CLONE, "requirements", f"{group}.txt")
 
 
-def compute_fingerprint() -> str:
+def compute_fingerprint(python_version: str | None = None) -> str:
     """Hash everything that determines the installation: versions, dependencies, interpreter and location."""
     files = [os.path.join(CLONE, name) for name in ("pyproject.toml", "kube32_sim/version.py")]
     files += [get_lock_file(group) for group in ("runtime", "dev")]
     contents = b"".join(Path(file).read_bytes() for file in files)
-    return hashlib.sha256(contents + repr((sys.version, CLONE)).encode()).hexdigest()
+    return hashlib.sha256(contents + repr((python_version or sys.version, CLONE)).encode()).hexdigest()
 
 
 def get_stamp_path(group: str) -> Path:
@@ -233,7 +262,7 @@ def read_stamp(group: str) -> str:
 def hold_install_lock() -> Iterator[None]:
     """Hold an exclusive lock on .run-venv."""
     try:
-        os.makedirs(VENV, exist_ok=True)
+        os.makedirs(os.path.realpath(VENV), exist_ok=True)  # It may be a link whose target does not exist yet.
         check_venv_is_ours()
         lock = os.open(os.path.join(VENV, "lock"), os.O_RDWR | os.O_CREAT, 0o644)
     except OSError as error:
@@ -289,8 +318,9 @@ def create_venv() -> None:
         elif entry.name not in VENV_MARKERS:
             os.remove(entry.path)
     Path(VENV, "pyvenv.cfg").touch()
+    directory = os.path.realpath(VENV) if os.path.islink(VENV) else VENV  # venv refuses a link.
     # -B keeps bytecode out of the user's activated environment, and -P ignores a venv.py in the current directory.
-    if subprocess.call([sys.executable, "-B", "-P", "-m", "venv", "--without-pip", VENV]) != 0:
+    if subprocess.call([sys.executable, "-B", "-P", "-m", "venv", "--without-pip", directory]) != 0:
         sys.exit("run.py: this Python cannot create virtual environments (on Debian: apt install python3-venv)")
 
 

@@ -73,8 +73,10 @@ class Installer:
 
     def list_installed(self) -> list[str]:
         """Return the names of the environment's packages, as a lock file spells them."""
-        site = Path(sysconfig.get_path("purelib", "venv", vars={"base": str(self._venv)}))
-        return [re.sub(r"[_.]+", "-", path.name.partition("-")[0]).lower() for path in site.glob("*.dist-info")]
+        # sysconfig would give the directory for this Python's version, but another one may have made the environment.
+        site = "Lib/site-packages" if os.name == "nt" else "lib/*/site-packages"
+        paths = self._venv.glob(f"{site}/*.dist-info")
+        return [re.sub(r"[_.]+", "-", path.name.partition("-")[0]).lower() for path in paths]
 
     def install_editable(self, project: str) -> None:
         """Install a project without its dependencies, using the environment's setuptools."""

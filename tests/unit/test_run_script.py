@@ -32,6 +32,7 @@ def clone(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """Point run.py at a temporary clone."""
     monkeypatch.setattr(run, "CLONE", str(tmp_path))
     monkeypatch.setattr(run, "VENV", str(tmp_path / Path(run.VENV).name))
+    monkeypatch.setattr(run, "PYTHON", str(tmp_path / Path(run.PYTHON).relative_to(CLONE)))
     monkeypatch.setattr(run, "must_compile_orjson", lambda: False)
     shutil.copy(CLONE / "pyproject.toml", tmp_path)
     (tmp_path / "kube32_sim").mkdir()
@@ -90,6 +91,75 @@ def test_changed_dependencies_rebuild_the_venv_with_test_tools(file: str, clone:
         changed.write("# changed\n")
     run.ensure_dependencies("runtime")
     assert installed == ["new", "runtime and test tools", "project"] * 2
+
+
+def install_with_other_python(clone: Path, group: str) -> Path:
+    """Install a group as Python 3.99 would, and return the script that plays that interpreter."""
+    with pytest.MonkeyPatch.context() as monkeypatch:
+        monkeypatch.setattr(sys, "version", "3.99.0")
+        run.ensure_dependencies(group)
+    python = clone / "python3.99"
+    python.write_text("#!/bin/sh\nprintf 3.99.0\n")
+    python.chmod(0o755)
+    Path(run.PYTHON).parent.mkdir()
+    Path(run.PYTHON).symlink_to(python)
+    return python
+
+
+@pytest.mark.parametrize("group", ["runtime", "dev"])
+def test_command_keeps_the_venv_of_another_python(group: str, clone: Path, installed: list[str]) -> None:
+    install_with_other_python(clone, group)
+    run.ensure_dependencies("runtime")
+    assert installed.count("new") == 1
+
+
+@pytest.mark.parametrize("group", ["runtime", "dev"])
+def test_test_command_says_why_it_rebuilds_the_venv_of_another_python(
+    group: str, clone: Path, installed: list[str], capsys: pytest.CaptureFixture[str]
+) -> None:
+    install_with_other_python(clone, group)
+    run.ensure_dependencies("dev")
+    assert installed.count("new") == 2
+    assert capsys.readouterr().err.count("because another Python made it") == 1
+
+
+@pytest.mark.parametrize("script", ["printf 3.99.1", "printf 3.99.0; exit 1"], ids=["upgraded", "broken"])
+def test_venv_of_a_changed_python_is_rebuilt(script: str, clone: Path, installed: list[str]) -> None:
+    install_with_other_python(clone, "runtime").write_text(f"#!/bin/sh\n{script}\n")
+    run.ensure_dependencies("runtime")
+    assert installed.count("new") == 2
+
+
+@pytest.mark.parametrize("own_version", ["3.98.0", "3.99.0"])
+def test_venv_of_a_removed_python_is_rebuilt(own_version: str, clone: Path, installed: list[str]) -> None:
+    install_with_other_python(clone, "runtime").unlink()
+    with pytest.MonkeyPatch.context() as monkeypatch:  # Pytest itself must not see the other version.
+        monkeypatch.setattr(sys, "version", own_version)
+        run.ensure_dependencies("runtime")
+    assert installed.count("new") == 2
+
+
+def test_outdated_venv_of_another_python_is_rebuilt(clone: Path, installed: list[str]) -> None:
+    install_with_other_python(clone, "runtime")
+    (clone / "kube32_sim/version.py").write_text('VERSION = "99.0.0"')
+    run.ensure_dependencies("runtime")
+    assert installed.count("new") == 2
+
+
+def test_installer_finds_the_packages_of_another_python(clone: Path) -> None:
+    (clone / ".run-venv/lib/python3.99/site-packages/py_rattler-0.28.0.dist-info").mkdir(parents=True)
+    assert run.create_installer().list_installed() == ["py-rattler"]
+
+
+@pytest.mark.parametrize("target_exists", [True, False])
+def test_venv_is_created_behind_a_link(target_exists: bool, clone: Path) -> None:
+    if target_exists:
+        (clone / "elsewhere").mkdir()
+    (clone / ".run-venv").symlink_to("elsewhere")
+    with run.hold_install_lock():
+        run.create_venv()
+    prefix = subprocess.check_output([run.PYTHON, "-c", "import sys; print(sys.prefix, end='')"], text=True)
+    assert (clone / "elsewhere").samefile(prefix)
 
 
 def test_cel_is_left_out_with_musl(clone: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -206,7 +276,7 @@ def test_failed_dev_installation_is_retried_and_keeps_the_runtime_venv(
 @pytest.mark.skipif(run.WINDOWS, reason="requires flock")
 def test_waiting_process_reports_the_lock_holder(clone: Path, installed: list[str]) -> None:
     source = (
-        f"import run; run.CLONE, run.VENV = {str(clone)!r}, {run.VENV!r}\n"
+        f"import run; run.CLONE, run.VENV, run.PYTHON = {str(clone)!r}, {run.VENV!r}, {run.PYTHON!r}\n"
         "run.create_installer = lambda: print('installed')\n"
         "run.ensure_dependencies('runtime')\n"
     )
