@@ -20,7 +20,7 @@ def mutate(verb: str, obj: JsonObject, old: JsonObject | None, context: WriteCon
     if verb == "create":
         set_overhead(obj)
     elif old is not None:
-        # On kube32, a client can replace a pod with its manifest, which lacks the immutable fields that admission set.
+        # kube32 accepts a PUT of a pod's manifest, which lacks the immutable fields that admission set.
         for name in _ADMITTED_FIELDS:
             if name in old["spec"]:
                 obj["spec"].setdefault(name, old["spec"][name])
