@@ -57,4 +57,4 @@ BLOBS = ("sim.kube32.io", "blobs")
 CONTAINER_BEHAVIORS = ("sim.kube32.io", "containerbehaviors")
 
 WRITTEN_ROUTINELY = (NODES, LEASES, EVENTS)
-"""The resources whose writes may be deferred. See `util/deferred_writes.py`."""
+"""The resources whose writes may be deferred. See `clock/deferred_writes.py`."""
