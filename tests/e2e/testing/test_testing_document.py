@@ -22,10 +22,6 @@ EXAMPLES = CLONE / "examples/testing"
 KUBELET_GUIDE = Page("docs/how-to/external-kubelet.md").text
 
 
-def example_sources() -> str:
-    return "".join(path.read_text(encoding="utf-8") for path in sorted(EXAMPLES.glob("*.py")))
-
-
 def write_guide_project(suite: Suite, old: str = "", new: str = "") -> None:
     """Write the testing guide's files, with one change in the page."""
     assert old in GUIDE
