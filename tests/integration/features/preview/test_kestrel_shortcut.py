@@ -139,6 +139,7 @@ UNKNOWN_CONTAINER = {"resourceFieldRef": {"containerName": "other", "resource": 
         (build_spec(env=[{"name": "A", "value": "x" * 1000}, {"name": "B", "value": "$(A)" * 140}]), "too long"),
         (objects.pod_spec(activeDeadlineSeconds=1), "DeadlineExceeded"),
         (objects.pod_spec(restartPolicy="Never"), "run until the pod is deleted"),
+        (objects.pod_spec(restartPolicy="OnFailure"), "run until the pod is deleted"),
         (objects.pod_spec(hostUsers=False), "supports user namespaces"),
         (objects.pod_spec(setHostnameAsFQDN=True, hostname="a" * 60, subdomain="b"), "FailedCreatePodSandBox"),
     ],

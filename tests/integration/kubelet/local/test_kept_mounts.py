@@ -76,6 +76,12 @@ def test_mount_that_the_host_adds_later_is_out_of_reach(tmp_path: Path) -> None:
     assert (tmp_path / "disk/canary").exists()
 
 
+def test_mount_that_the_host_adds_later_below_a_nested_mount_is_out_of_reach(tmp_path: Path) -> None:
+    before = "mount -t tmpfs tmpfs data/team/project; mkdir data/team/project/usb"
+    empty_the_volume(tmp_path, before=before, meanwhile="mount --bind disk data/team/project/usb")
+    assert (tmp_path / "disk/canary").exists()
+
+
 def test_mount_that_cannot_be_protected_is_an_error(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def refuse_inner_mount(source: str, target: str, flags: int) -> None:
         if target == str(tmp_path):

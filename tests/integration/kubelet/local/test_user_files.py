@@ -7,10 +7,11 @@ from typing import Any
 
 import pytest
 
+from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.testing import Kube32
 from tests.support.handles import get_engine
-from tests.support.local_programs import IMAGE, build_local_pod, list_messages, run, wait_for_exit
+from tests.support.local_programs import IMAGE, OPTIONS, build_local_pod, list_messages, run, wait_for_exit
 from tests.support.objects import manifest
 
 MOUNT_PATH = "/scratch-volume"
@@ -111,6 +112,20 @@ def test_block_volume_on_a_path_of_the_host_is_a_start_error(canary: Path, clust
     assert canary.read_text() == ""
     assert terminated["reason"] == "StartError"
     assert f'the host\'s own "{canary}"; use volumeMounts instead' in terminated["message"]
+
+
+def test_relative_device_path_to_a_file_in_the_rules_working_dir_is_a_start_error(tmp_path: Path) -> None:
+    disk = tmp_path / "disk.img"
+    disk.touch()
+    # Use a board, because a Linux node rejects every relative devicePath.
+    with Cluster(**OPTIONS | {"profile": "kube32", "nodes": "generic=1"}) as cluster:
+        cluster.run_locally(image=IMAGE, working_dir=tmp_path)
+        create_block_volume(cluster)
+        cluster.create(attach_block_volume("echo formatted > disk.img", "disk.img"))
+        terminated = wait_for_exit(cluster)
+    assert disk.read_text() == ""
+    assert terminated["reason"] == "StartError"
+    assert f'the host\'s own "{disk}"' in terminated["message"]
 
 
 def test_rule_can_accept_a_block_volume_on_a_path_of_the_host(canary: Path, cluster: Kube32) -> None:
