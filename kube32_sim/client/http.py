@@ -24,6 +24,7 @@ from weakref import WeakSet
 import aiohttp
 import orjson
 from aiohttp.connector import Connection
+from aiohttp.http_exceptions import HttpProcessingError
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.serializer.negotiation import JSON
@@ -361,6 +362,10 @@ def _describe_error(error: Exception) -> str:
     """Describe a connection error without aiohttp's internal details."""
     if isinstance(error, aiohttp.ClientConnectorError) and not isinstance(error, aiohttp.ClientSSLError):
         return describe_socket_error(error.os_error) or str(error)
+    if isinstance(error, aiohttp.ServerDisconnectedError):
+        return "the server closed the connection"
+    if isinstance(error, aiohttp.ClientPayloadError | HttpProcessingError):
+        return "the response is incomplete or damaged"
     return str(error) or "request timed out"
 
 
@@ -382,7 +387,7 @@ def _build_selector_query(label_selector: str, field_selector: str) -> dict[str,
 async def _read_body(response: aiohttp.ClientResponse) -> bytes:
     try:
         return await response.read()
-    except (aiohttp.ClientError, TimeoutError, OSError) as error:
+    except (aiohttp.ClientError, HttpProcessingError, TimeoutError, OSError) as error:
         raise UnreachableError(f"{response.method} {response.url}: {_describe_error(error)}") from error
 
 

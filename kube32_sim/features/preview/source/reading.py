@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -159,6 +158,8 @@ async def read_cluster(
 ) -> ClusterState:
     """Read what previewing `manifests` needs from an API server. Nodes and pods have the same resourceVersion.
 
+    The requests are sent one at a time, because a board accepts only a few connections.
+
     `displaces_pods` means that the question takes nodes away, so that any existing pod may have to be replaced.
     `strict` means that the preview is strict even if the server is not.
     """
@@ -171,11 +172,10 @@ async def read_cluster(
             nodes = await client.list(NODES)
             pods = await client.list(PODS, at=nodes.resource_version)
             versions = await _discover_groups(client)
-            # A server also answers 403 for a group that it lacks, as every real cluster lacks the simulator's group.
-            lists = (item for item in iter_cluster_wide_lists() if not versions or item[1].group in ("", *versions))
-            await asyncio.gather(*(_list_if_allowed(client, builder, *entry) for entry in lists))
-            # The responses arrive in any order, so sort their errors to make the output reproducible.
-            builder.warnings = Warnings(sorted(builder.warnings, key=lambda warning: warning.objects))
+            for request, resource in iter_cluster_wide_lists():
+                # A server also answers 403 for a group that it lacks, as every real cluster lacks the simulator's.
+                if not versions or resource.group in ("", *versions):
+                    await _list_if_allowed(client, builder, request, resource)
             await _read_hints(client, builder, manifests, versions)
             requests = _plan_replacement_lists(pods.items, builder.objects) if displaces_pods else []
             for request in (*requests, *plan_extra_lists(manifests, builder.list_policies())):

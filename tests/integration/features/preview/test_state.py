@@ -2,13 +2,19 @@
 
 from pathlib import Path
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
+from aiohttp import ClientResponse, web
+from aiohttp.http_exceptions import TransferEncodingError
+from aiohttp.test_utils import RawTestServer
 
 from kube32_sim import ServeOptions
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apiserver.server.connections import Connection
 from kube32_sim.client import NODES, PODS
 from kube32_sim.client.http import HttpClient
+from kube32_sim.client.kubeconfig import Access
 from kube32_sim.cluster.engine import Engine
 from kube32_sim.features.preview.output.warnings import format_warnings
 from kube32_sim.features.preview.results import PreviewError
@@ -87,3 +93,48 @@ async def test_nodes_and_pods_are_read_at_same_revision(monkeypatch: pytest.Monk
         state = await read_cluster(cluster.access)
     assert [item["metadata"]["name"] for item in state.pods] == ["before"]
     assert ("", "kube-system") in state.index_objects("Namespace")
+
+
+async def test_cluster_is_read_over_one_connection(monkeypatch: pytest.MonkeyPatch) -> None:
+    connections = []
+    connection_made = Connection.connection_made
+
+    def record_connection(self: Connection, transport: Any) -> None:
+        connections.append(self)
+        connection_made(self, transport)
+
+    monkeypatch.setattr(Connection, "connection_made", record_connection)
+    async with Engine(nodes=0, controllers="none", clock="virtual") as cluster:
+        await read_cluster(cluster.access, displaces_pods=True, strict=True)
+    assert len(connections) == 1
+
+
+@pytest.mark.parametrize(
+    ("sent", "reason"),
+    [
+        (b"HTTP/1.1 200 OK\r\nContent-", "the server closed the connection"),
+        (b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n{", "the response is incomplete or damaged"),
+    ],
+    ids=["head", "body"],
+)
+async def test_connection_that_fails_midway_gives_one_plain_line(sent: bytes, reason: str) -> None:
+    async def respond(request: web.BaseRequest) -> web.Response:
+        if request.path == "/api/v1/persistentvolumes":
+            assert request.transport is not None
+            request.transport.write(sent)
+            request.transport.close()
+        return web.json_response({"kind": "List", "metadata": {"resourceVersion": "1"}})
+
+    async with RawTestServer(respond) as server:
+        with pytest.raises(PreviewError) as caught:
+            await read_cluster(Access(f"http://127.0.0.1:{server.port}"))
+    (line,) = str(caught.value).splitlines()
+    assert f"/api/v1/persistentvolumes: {reason}; " in line
+
+
+async def test_damaged_chunk_is_a_preview_error(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Without its C extension, aiohttp raises the parser's own error, which is not a `ClientError`."""
+    monkeypatch.setattr(ClientResponse, "read", AsyncMock(side_effect=TransferEncodingError("zz")))
+    async with Engine(nodes=0, controllers="none", clock="virtual") as cluster:
+        with pytest.raises(PreviewError, match="the response is incomplete or damaged"):
+            await read_cluster(cluster.access)
