@@ -97,7 +97,12 @@ class Parser(argparse.ArgumentParser):
         elif message.endswith("required: ACTION"):
             message += f" ({', '.join(self._get_subcommands())})"
         elif message.endswith("required: COMMAND"):  # This is what a plain `kube32 sim` runs.
-            message += f" ({', '.join(self._list_commands())}). {_describe_two_programs()}"
+            self.exit(
+                2,
+                f"{self.format_usage()}{self.prog}: error: {message} ({', '.join(self._list_commands())})\n"
+                "If you meant `kube32 sim`, which runs Wasm, put kube32's own kube32-sim first on PATH, "
+                "or use `kube32 sim --docker`.\n",
+            )
         # A file may have several errors, one on each line.
         super().error(f"\n{self.prog}: error: ".join(map(escape_unprintable, message.split("\n"))))
 

@@ -76,11 +76,6 @@ def test_usage_error_suggests_correction(
         ("--ingress-port 8080 --pod-port 17000", "--ingress-port is an option of kube32's own simulator."),
         ("--port=7000 --pod-port 17000", "--pod-port is an option of kube32's own simulator."),
         ("serve --port 0 --pod-port 17000", "--pod-port is an option of kube32's own simulator."),
-        (
-            "",
-            "the following arguments are required: COMMAND "
-            "(serve, kubelet, check-kubelet, preview, why, clock, faults, snapshot, envtest, completion).",
-        ),
     ],
 )
 def test_arguments_for_kube32s_own_simulator_explain_the_two_programs(
@@ -89,6 +84,15 @@ def test_arguments_for_kube32s_own_simulator_explain_the_two_programs(
     problem = usage_error(run_cli, typed)
     assert problem.startswith(f"{start} Two programs are named kube32-sim")
     assert "`kube32-sim serve`" in problem
+
+
+def test_missing_command_lists_the_commands_and_mentions_kube32_sim_separately(
+    monkeypatch: pytest.MonkeyPatch, run_cli: RunCommand
+) -> None:
+    monkeypatch.delenv(PROGRAM_ENV_VAR, raising=False)
+    *_, problem, note = run_invalid(run_cli, "").splitlines()
+    assert problem == f"kube32-sim: error: the following arguments are required: COMMAND ({COMMAND_LIST})"
+    assert note.startswith("If you meant `kube32 sim`, ")
 
 
 def test_misplaced_option_works_where_the_error_says(run_cli: RunCommand) -> None:
@@ -164,7 +168,6 @@ def test_command_help_shows_defaults_and_examples(command: str, board: str, run_
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
-        ("", "the following arguments are required: COMMAND"),
         ("bake", 'invalid value "bake" for COMMAND: must be one of serve, '),
         ("serve --bake", "unrecognized arguments: --bake"),
         ("serve --nod 3", "unrecognized arguments: --nod; did you mean --nodes?"),
