@@ -18,19 +18,25 @@ from kube32_sim.storage.gc_pause import pause_gc
 
 _WSAEACCES = 10013  # Windows has reserved the port, or another program has bound it exclusively.
 BIND_ERRNOS = (errno.EADDRINUSE, errno.EADDRNOTAVAIL, errno.EACCES, errno.EPERM, _WSAEACCES)
-PORT_HINT = "; choose another port with --port N, or a free one with --port 0"
+PORT_HINT = (
+    "; choose another port with --port N, or a free one with --port 0. "
+    "If another simulator is running, also pass --kubeconfig with a new file, so that each has its own"
+)
 
 
 def run(parsed: argparse.Namespace) -> int:
     """Serve until stopped and return the exit code. Raises CommandError or OSError if startup fails."""
     _check_host_resolves(parsed.host)
     options = build_serve_options(parsed)
-    run_server(replace(options, kubeconfig=options.kubeconfig or KUBECONFIG))
+    run_server(replace(options, kubeconfig=options.kubeconfig or KUBECONFIG), port_hint=PORT_HINT)
     return 0
 
 
-def run_server(options: ServeOptions) -> None:
-    """Run a cluster until SIGTERM or SIGINT. Raises CommandError, OptionError or OSError if startup fails."""
+def run_server(options: ServeOptions, *, port_hint: str = "") -> None:
+    """Run a cluster until SIGTERM or SIGINT. Raises CommandError, OptionError or OSError if startup fails.
+
+    `port_hint` is appended to the error for a busy port.
+    """
 
     async def serve_or_fail() -> None:
         with _collect_imports_once():
@@ -46,7 +52,7 @@ def run_server(options: ServeOptions) -> None:
             if error.errno not in BIND_ERRNOS and not isinstance(error, socket.gaierror):
                 raise
             reason = describe_socket_error(error)
-            hint = PORT_HINT if error.errno in (errno.EADDRINUSE, _WSAEACCES) else ""
+            hint = port_hint if error.errno in (errno.EADDRINUSE, _WSAEACCES) else ""
             raise OSError(f"cannot listen on {options.host}:{options.port}: {reason}{hint}") from error
 
     run_until_stopped(serve_or_fail)

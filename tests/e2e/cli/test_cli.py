@@ -298,7 +298,8 @@ def test_port_in_use_error_suggests_alternatives(tmp_path: Path) -> None:
     (line,) = result.stderr.splitlines()
     assert f"127.0.0.1:{port}" in line
     assert "address already in use" in line.lower()
-    assert line.endswith("; choose another port with --port N, or a free one with --port 0")
+    assert "; choose another port with --port N, or a free one with --port 0. " in line
+    assert "also pass --kubeconfig with a new file" in line
     assert not (tmp_path / "kubeconfig").exists()
 
 

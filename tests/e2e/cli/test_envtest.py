@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import re
+import socket
 import ssl
 import subprocess
 from collections.abc import AsyncIterator
@@ -24,7 +25,7 @@ from kube32_sim.client.kubeconfig import Access
 from tests.support.certificates import PEM, CertificateAuthority, certificates_for
 from tests.support.objects import deployment, pod
 from tests.support.ports import reserve_port
-from tests.support.servers import command_environment
+from tests.support.servers import command_environment, run_python
 from tests.support.waiting import WAIT_TIMEOUT, eventually
 from tests.support.webhook import MUTATING, WebhookServer, expect_api_error, label_response, rule
 
@@ -194,6 +195,14 @@ def test_other_programs_are_not_overwritten(tmp_path: Path, detour: str, capsys:
     assert main.run(["envtest", "--bin-dir", str(tmp_path / detour)]) == 1
     assert "kube-apiserver is another program" in capsys.readouterr().err
     assert [path.name for path in tmp_path.iterdir()] == ["kube-apiserver"]
+
+
+@pytest.mark.slow
+def test_busy_port_error_names_no_option_of_serve() -> None:
+    with socket.create_server(("127.0.0.1", 0)) as taken:
+        flags = ["--bind-address=127.0.0.1", f"--secure-port={taken.getsockname()[1]}"]
+        result = run_python("-m", "kube32_sim.cli.envtest.apiserver", *flags)
+    assert result.stderr.endswith("Address already in use\n")
 
 
 def test_flags_without_effect_are_named_in_warnings(capsys: pytest.CaptureFixture[str]) -> None:
