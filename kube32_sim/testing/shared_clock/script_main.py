@@ -74,7 +74,7 @@ def main() -> None:
             kind: ReportKind = "crash" if isinstance(error, Exception) else "abort"
             report(
                 "exit" if isinstance(error, SystemExit) else kind,
-                describe_failure(error) + _suggest_module(error, script),
+                describe_failure(error) + _suggest_module(error, script) + _explain_hidden_uvloop(error),
             )
         if sys.excepthook is sys.__excepthook__:
             sys.excepthook = lambda *_: None  # The test's report would show the traceback twice.
@@ -194,6 +194,17 @@ def _suggest_module(error: BaseException, script: Path | None) -> str:
     return f'\nhint: this file is part of a package; run it with kube32.start("-m", "{module}")'
 
 
+def _explain_hidden_uvloop(error: BaseException) -> str:
+    """Return a line with remedies if an import of uvloop has failed, and otherwise ""."""
+    missing_module = error.name if isinstance(error, ModuleNotFoundError) else None
+    if not missing_module or missing_module.partition(".")[0] != "uvloop":
+        return ""
+    return (
+        "\nhint: kube32.start hides uvloop, because that loop would hold the shared clock; catch the ImportError and "
+        'use asyncio.run, or run the script with subprocess.Popen under @pytest.mark.kube32(clock="ticking")'
+    )
+
+
 def _report_thread_error(report: Report, error: BaseException) -> None:
     if not isinstance(error, SystemExit):
-        report("crash", describe_failure(error))
+        report("crash", describe_failure(error) + _explain_hidden_uvloop(error))

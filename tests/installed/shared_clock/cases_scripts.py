@@ -80,6 +80,36 @@ def test_script_has_no_input_no_uvloop_and_no_pytest(kube32: Kube32) -> None:
     assert read_notes() == [["", None, False, "pytest"]]
 
 
+@pytest.mark.parametrize(
+    "text",
+    [
+        "import uvloop",
+        "from uvloop import run",
+        "import uvloop.loop",
+        "import helper",
+        "threading.Thread(target=__import__, args=['uvloop']).start()",
+    ],
+)
+def test_failed_import_of_uvloop_says_that_it_is_hidden(kube32: Kube32, text: str) -> None:
+    write("import uvloop", "helper.py")
+    with expect_failure(r"hint: kube32\.start hides uvloop.*asyncio.*ticking"):
+        kube32.start(write(text))
+
+
+def test_script_can_fall_back_from_uvloop_to_asyncio(kube32: Kube32) -> None:
+    text = """
+        import asyncio
+        try:
+            from uvloop import run
+        except ImportError:
+            from asyncio import run
+        note(run(asyncio.sleep(1000, "awake")))
+    """
+    kube32.start(write(text))
+    kube32.advance(2000)
+    assert read_notes() == ["awake"]
+
+
 def test_package_runs_as_a_module_and_other_spellings_name_that(kube32: Kube32) -> None:
     write("", "sweeper/__init__.py")
     write("note(sys.argv[1:])", "sweeper/loop.py")
