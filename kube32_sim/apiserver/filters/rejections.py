@@ -42,7 +42,7 @@ class RejectionCounter:
     def __init__(self) -> None:
         self.counts: Counter[int] = Counter()
         self.last_unparsed: ApiError | None = None
-        """The error for the latest request that was rejected before it reached a handler, and so is in no log."""
+        """The error for the latest request that was rejected before it reached a handler or the request log."""
         self._log_limiter = LogRateLimiter(log)
 
     def record_unparsed(self, error: ApiError) -> None:

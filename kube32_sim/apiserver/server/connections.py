@@ -14,7 +14,7 @@ from http import HTTPStatus
 from typing import Any, cast
 
 from aiohttp import StreamReader, web
-from aiohttp.http_exceptions import InvalidHeader, LineTooLong
+from aiohttp.http_exceptions import BadHttpMessage, InvalidHeader, LineTooLong
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.errors import ApiError
@@ -80,6 +80,7 @@ class Connection(web.RequestHandler):
         "_header_tail",
         "_in_request",
         "_max_header_bytes",
+        "_received_tls_handshake",
         "has_ended",
     )
 
@@ -92,6 +93,7 @@ class Connection(web.RequestHandler):
         self._header_tail = b""  # the last bytes of incomplete headers, in case their terminator is split
         self._in_request = False  # true from the end of a request's headers to the end of its response
         self._body: StreamReader | None = None
+        self._received_tls_handshake = False
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         super().connection_made(transport)
@@ -114,6 +116,7 @@ class Connection(web.RequestHandler):
         """Parse incoming data, enforce the header size limit, and start the timeout for incomplete headers."""
         if data and self._is_between_requests():
             if self._body is None and data.startswith(TLS_HANDSHAKE):
+                self._received_tls_handshake = True
                 self._connections.rejections.log_limit("TLS handshake on a plain HTTP port", _TLS_REMEDY)
             self._scan_headers(data)
             if self._header_bytes > self._max_header_bytes:
@@ -192,6 +195,9 @@ class Connection(web.RequestHandler):
             return super().handle_error(request, status, exc, message)
         error = self._to_api_error(exc, message)
         self._connections.rejections.record_unparsed(error)
+        is_already_logged = bool(error.limit) or self._received_tls_handshake
+        if not is_already_logged:
+            self._connections.rejections.log_limit("rejected a malformed HTTP request", _describe_for_log(exc))
         response = build_error_response(error, plain_errors=self._connections.plain_errors)
         response.force_close()
         return response
@@ -215,6 +221,14 @@ def _format_parse_error(exc: BaseException | None, message: str | None) -> str:
         return "a header contains invalid characters"
     first = (message or "").strip().partition("\n")[0].partition(": b'")[0].partition(': b"')[0]
     return " ".join(first.split()).rstrip(":")[:200]
+
+
+def _describe_for_log(exc: BaseException | None) -> str:
+    """Return why the parser rejected a request, without any of its URL, header values or body."""
+    # Only the base class starts with a fixed reason. The message of a subclass can be raw input, such as the URL.
+    if type(exc) is BadHttpMessage:
+        return _format_parse_error(exc, exc.message)
+    return f"a line is invalid, or does not end with CRLF ({type(exc).__name__})"
 
 
 def build_too_many_headers_error() -> ApiError:
