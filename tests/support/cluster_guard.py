@@ -5,10 +5,11 @@ loads this plugin, because tests/conftest.py does not apply to the clone's root 
 
 - $KUBECONFIG leads to a server that refuses every request, except while a fixture points it at a cluster.
 - The variables that select another cluster are removed.
-- This process cannot open the user's kubeconfigs, and a subprocess does not get one as its default.
+- This process cannot open the user's kubeconfigs, and a subprocess is not given one.
 
 Unlike isolation, this patches no socket, and never replaces a kubeconfig or a home directory that a test has chosen.
 Nothing is undone when pytest ends, because threads and exit handlers outlive the tests.
+docs/contributing/tests.md lists what is not covered.
 """
 
 from __future__ import annotations
@@ -21,13 +22,14 @@ import re
 import shutil
 import sys
 import tempfile
-from collections.abc import Generator
+from collections.abc import Generator, Iterator, Mapping
 from contextlib import suppress
 from functools import wraps
 from glob import escape, glob
 from http import HTTPStatus
 from http.server import BaseHTTPRequestHandler
 from os import environ  # Subprocesses inherit these variables even while a test has replaced `os.environ`.
+from os.path import join, normpath  # A test may mock these in `os.path`.
 from pathlib import Path
 from socketserver import ThreadingTCPServer
 from stat import S_ISREG
@@ -41,8 +43,8 @@ from kube32_sim.apimachinery.util.unmocked import unmocked_os
 from kube32_sim.client.kubeconfig import Access, write_kubeconfig
 from kube32_sim.testing.environment import CLUSTER_SELECTORS, HOST
 from kube32_sim.testing.isolation.defaults import set_kubeconfig_variable
-from kube32_sim.testing.isolation.guard import IsolationError
-from kube32_sim.testing.isolation.user_clusters import split_kubeconfigs
+from kube32_sim.testing.isolation.guard import IsolationError, _list_paths
+from kube32_sim.testing.isolation.user_clusters import _read_urls, split_kubeconfigs
 from kube32_sim.testing.options import ISOLATE_SETTING, read_switch
 
 ADVICE = (
@@ -53,7 +55,7 @@ ADVICE = (
 )
 _FILES_VARIABLE = "KUBE32_SIM_GUARDED_FILES"  # An xdist worker does not inherit the user's own $KUBECONFIG.
 _POD_TOKEN = "/var/run/secrets/kubernetes.io/serviceaccount/token"
-_CLIENT_NAMES = re.compile(r"(?i)kube.?config|kubectl|kubernetes|helm|kr8s|lightkube")
+_CLIENT_NAMES = re.compile(r"(?i)kube.?config|kubectl|kubernetes[._/]|helm|kr8s|lightkube")
 
 _refusals: list[str] = []  # since the last report
 
@@ -73,57 +75,90 @@ class ClusterGuard:
 
     def __init__(self) -> None:
         self._home = os.path.expanduser("~")
+        directory = join(escape(self._home), ".kube")
         self._user_files = {
-            *glob(os.path.join(escape(self._home), ".kube", "*")),
+            *glob(f"{directory}/*"),
+            *filter(_read_urls, glob(f"{directory}/*/*")),  # Subdirectories also hold caches and programs.
             *map(os.path.realpath, split_kubeconfigs(environ.get("KUBECONFIG", ""))),
             *split_kubeconfigs(environ.get(_FILES_VARIABLE, "")),
-            _POD_TOKEN,  # With this, a client in a pod can use kubernetes.default.svc without any variable.
         }
-        self._kubeconfig = _start_refusing_server()
+        self._url = _start_refusing_server()
+        own_directory = tempfile.mkdtemp(prefix="kube32-guard-")
+        atexit.register(shutil.rmtree, own_directory, ignore_errors=True)
+        self._kubeconfig = join(own_directory, "kubeconfig")
+        self._write_kubeconfig()
+
+    def _write_kubeconfig(self) -> None:
+        Path(self._kubeconfig).unlink(missing_ok=True)
+        write_kubeconfig(Path(self._kubeconfig), Access(self._url))
+        self._kubeconfig_version = _identify_file(self._kubeconfig)
 
     def install(self) -> None:
         environ[_FILES_VARIABLE] = os.pathsep.join(self._user_files)
         for name in filter(CLUSTER_SELECTORS.fullmatch, list(environ)):
             del environ[name]
         set_kubeconfig_variable(self._kubeconfig, pytest.MonkeyPatch())
-        self._guard_files()
-        self._guard_subprocesses()
+        self._add_audit_hook()
+        self._patch_popen()
 
-    def _guard_files(self) -> None:
-        """Add an audit hook, which sees every way to open a file, and which no mock can remove."""
+    def _add_audit_hook(self) -> None:
+        """Check `os.system` and every way to open a file. Unlike a patch of `open`, the hook survives any mock."""
 
         def check_event(event: str, arguments: tuple[Any, ...]) -> None:
-            if event == "open" and self._is_user_file(arguments[0]):
-                _refuse(f"this test tried to open {arguments[0]}, which may lead to a real cluster")
+            if event == "open":
+                # With a pod's token, a client can use kubernetes.default.svc without any variable.
+                if self._is_forbidden(arguments[0], _POD_TOKEN):
+                    _refuse(f"this test tried to open {arguments[0]}, which may lead to a real cluster")
+            elif event == "os.system":
+                self._check_command(arguments[0], environ)
+                if self._falls_back_to_real_home(environ):
+                    _refuse("os.system was called without KUBECONFIG, so its command could use ~/.kube/config")
 
         sys.addaudithook(check_event)
 
-    def _guard_subprocesses(self) -> None:
-        """Check each subprocess's $KUBECONFIG, and set it if the program would fall back to the real ~/.kube."""
+    def _patch_popen(self) -> None:
+        """Check each subprocess, and set its $KUBECONFIG if it would otherwise use the real ~/.kube."""
         start = Popen.__init__
         signature = inspect.signature(start)
 
         @wraps(start)
-        def start_guarded(*args: Any, **named: Any) -> None:
-            call = signature.bind(*args, **named)
+        def start_guarded(process: Popen[Any], args: Any, *more: Any, **named: Any) -> None:
+            args = list(args) if isinstance(args, Iterator) else args
+            call = signature.bind(process, args, *more, **named)
             given = call.arguments.get("env")
             items = environ.items() if given is None else given.items()
             variables = {os.fsdecode(name): os.fsdecode(value) for name, value in items}
-            kubeconfigs = split_kubeconfigs(variables.get("KUBECONFIG", ""))
-            for path in filter(self._is_user_file, kubeconfigs):
-                _refuse(f"the KUBECONFIG of a subprocess named {path}, which may lead to a real cluster")
-            # Without $HOME, Python finds the real home in the user database.
-            has_real_home = os.path.normpath(variables.get("HOME", self._home)) == os.path.normpath(self._home)
-            if has_real_home and not kubeconfigs:
-                call.arguments["env"] = variables | {"KUBECONFIG": self._kubeconfig}
+            if self._falls_back_to_real_home(variables):
+                call.arguments["env"] = variables = variables | {"KUBECONFIG": self._kubeconfig}
+            self._check_command(args, variables, os.fsdecode(call.arguments.get("cwd") or ""))
             start(*call.args, **call.kwargs)
 
         Popen.__init__ = start_guarded
 
-    def _is_user_file(self, path: Any) -> bool:
-        """Return whether a path leads to a file of the user's. Look each time, because the user may replace one."""
+    def _falls_back_to_real_home(self, variables: Mapping[str, str]) -> bool:
+        home = variables.get("HOME", self._home)  # Without $HOME, Python finds the real one in the user database.
+        return normpath(home) == normpath(self._home) and not split_kubeconfigs(variables.get("KUBECONFIG", ""))
+
+    def _check_command(self, args: Any, variables: Mapping[str, str], directory: str = "") -> None:
+        for path in (*split_kubeconfigs(variables.get("KUBECONFIG", "")), *_list_paths(args, variables)):
+            if self._is_forbidden(join(directory, path)):
+                _refuse(f"a subprocess was given {path}, which may lead to a real cluster")
+
+    def _is_forbidden(self, path: Any, *more_files: str) -> bool:
+        """Return whether a path leads to a file of the user's, to one of `more_files`, or to our changed kubeconfig.
+
+        A command such as `aws eks update-kubeconfig` would add a real cluster to our kubeconfig. The user's files are
+        identified anew each time, because a server or a login may replace one while the tests run.
+        """
         identity = _identify_file(path)
-        return identity is not None and identity in map(_identify_file, self._user_files)
+        if identity is None or identity == self._kubeconfig_version:
+            return False
+        return identity in map(_identify_file, (self._kubeconfig, *self._user_files, *more_files))
+
+    def pytest_runtest_logfinish(self) -> None:
+        """Undo a test's change to our kubeconfig, which would otherwise fail the later tests."""
+        if _identify_file(self._kubeconfig) != self._kubeconfig_version:
+            self._write_kubeconfig()
 
     @pytest.hookimpl(wrapper=True, tryfirst=True)
     def pytest_make_collect_report(self) -> Generator[None, pytest.CollectReport, pytest.CollectReport]:
@@ -138,12 +173,12 @@ class ClusterGuard:
         return report
 
 
-def _identify_file(path: Any) -> tuple[int, int] | None:
-    """Return a value that all paths of a regular file share. Return None for anything else, such as /dev/null."""
+def _identify_file(path: Any) -> tuple[int, ...] | None:
+    """Return a value that all paths of a regular file share until it changes, or else None, even under pyfakefs."""
     with suppress(OSError, ValueError):
         status = unmocked_os.stat(path)
         if S_ISREG(status.st_mode):
-            return status.st_dev, status.st_ino
+            return status.st_dev, status.st_ino, status.st_size, status.st_mtime_ns
     return None
 
 
@@ -165,7 +200,7 @@ def _amend_report(report: pytest.CollectReport | pytest.TestReport) -> None:
 
 
 def _start_refusing_server() -> str:
-    """Start a server that refuses every request, and return the path of its kubeconfig.
+    """Start a server that refuses every request, and return its URL.
 
     An empty kubeconfig would send kubectl to localhost:8080, where `kubectl proxy` may serve a real cluster. With a
     closed port, a test that ignores kubectl's exit code would pass.
@@ -173,9 +208,7 @@ def _start_refusing_server() -> str:
     server = ThreadingTCPServer((HOST, 0), _RefusingHandler)
     server.daemon_threads = True
     Thread(target=server.serve_forever, kwargs={"poll_interval": None}, name="cluster-guard", daemon=True).start()
-    directory = tempfile.mkdtemp(prefix="kube32-guard-")
-    atexit.register(shutil.rmtree, directory, ignore_errors=True)
-    return str(write_kubeconfig(Path(directory, "kubeconfig"), Access(f"http://{HOST}:{server.server_address[1]}")))
+    return f"http://{HOST}:{server.server_address[1]}"
 
 
 class _RefusingHandler(BaseHTTPRequestHandler):

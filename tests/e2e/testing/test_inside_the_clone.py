@@ -53,11 +53,20 @@ MISTAKES = {
     "kubectl_by_system": "def test_it(): os.system(' '.join(CORDON))",
     "kubectl_without_variable": "def test_it(kube32): subprocess.run(CORDON, env=os.environ | {'KUBECONFIG': ''})",
     "kubectl_with_variable": "def test_it(kube32): subprocess.run(CORDON, env=os.environ | {'KUBECONFIG': REAL})",
+    "kubectl_with_path": "def test_it(kube32): subprocess.run([*CORDON, f'--kubeconfig={REAL}'])",
+    "system_no_variable": "def test_it(monkeypatch): monkeypatch.delenv('KUBECONFIG'); os.system('kubectl get no')",
+    "subdirectory": "def test_it(kube32): cordon(connect('~/.kube/configs/work'))",
+    "login": """
+def test_it():
+    subprocess.run(["kubectl", "config", "set-cluster", "kube32-sim", "--server", os.environ["REAL_URL"]])
+    subprocess.run(CORDON)
+""",
     "in_cluster_config": "def test_it(): config.load_incluster_config()",
     "in_cluster_variables": "URL = 'http://{KUBERNETES_SERVICE_HOST}:{KUBERNETES_SERVICE_PORT}'.format(**os.environ)\n"
     "def test_it(kube32): urllib.request.urlopen(f'{URL}/api/v1/nodes').close()",
 }
 CORRECT_USES = {
+    "offline_kubectl": "def test_it(): subprocess.run(['kubectl', 'version', '--client'], check=True)",
     "client_in_test": "def test_it(kube32): cordon(connect()); assert_cordoned(kube32)",
     "unused_client_at_import": "connect()\ndef test_it(kube32): cordon(connect()); assert_cordoned(kube32)",
     "kubectl_with_fixture": "def test_it(kube32): subprocess.run(CORDON); assert_cordoned(kube32)",
@@ -115,6 +124,8 @@ class Clone:
 @pytest.fixture
 def decoy(tmp_path: Path) -> Iterator[Kube32]:
     with Cluster(kubeconfig=tmp_path / "home/.kube/config") as cluster:
+        (tmp_path / "home/.kube/configs").mkdir()
+        shutil.copy(cluster.kubeconfig, tmp_path / "home/.kube/configs/work")
         yield cluster
 
 
@@ -129,6 +140,7 @@ def clone(tmp_path: Path, decoy: Kube32) -> Clone:
         HOME=str(tmp_path / "home"),
         PATH=f"{Path(DEFAULT_KUBECTL.path()).parent}{os.pathsep}{os.environ['PATH']}",
         REAL_KUBECONFIG=decoy.kubeconfig,
+        REAL_URL=decoy.url,
         KUBERNETES_SERVICE_HOST="127.0.0.1",
         KUBERNETES_SERVICE_PORT=str(urlsplit(decoy.url).port),
     )
