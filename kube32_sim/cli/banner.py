@@ -21,19 +21,27 @@ from kube32_sim.options import BASELINE, KUBECONFIG, LINUX, ServeOptions, get_fi
 MAX_ADDRESSES = 3
 
 
+def _quote(path: Path) -> str:
+    """Quote a path for PowerShell on Windows, and for a POSIX shell elsewhere."""
+    return "'" + str(path).replace("'", "''") + "'" if sys.platform == "win32" else shlex.quote(str(path))
+
+
+def _format_kubeconfig_option(kubeconfig: Path) -> str:
+    """Return what a command of run.py needs to reach this server. Without run.py, the banner sets $KUBECONFIG."""
+    # Unlike Path.expanduser, this does not raise for a user without a home directory.
+    is_default = kubeconfig == Path(os.path.expanduser(KUBECONFIG))
+    return f" --kubeconfig {_quote(kubeconfig)}" if is_started_by_run_py() and not is_default else ""
+
+
 def _format_kubectl_lines(kubeconfig: Path) -> list[str]:
     """Return a first kubectl command for the platform's usual shell, which on Windows is PowerShell."""
     if sys.platform == "win32":
-        quoted = "'" + str(kubeconfig).replace("'", "''") + "'"
-        with_variable = f"$env:KUBECONFIG = {quoted}; kubectl get nodes"
+        with_variable = f"$env:KUBECONFIG = {_quote(kubeconfig)}; kubectl get nodes"
     else:
-        quoted = shlex.quote(str(kubeconfig))
-        with_variable = f"export KUBECONFIG={quoted} && kubectl get nodes"
+        with_variable = f"export KUBECONFIG={_quote(kubeconfig)} && kubectl get nodes"
     if not is_started_by_run_py():
         return [f"kubectl: {with_variable}"]
-    # Unlike Path.expanduser, this does not raise for a user without a home directory.
-    is_default = kubeconfig == Path(os.path.expanduser(KUBECONFIG))
-    option = "" if is_default else f" --kubeconfig {quoted}"
+    option = _format_kubeconfig_option(kubeconfig)
     return [f"kubectl: {get_kubectl_command()}{option} get nodes", f"     or: {with_variable}"]
 
 
@@ -57,7 +65,8 @@ def format_banner(options: ServeOptions, node_types: list[str], url: str, port: 
             "To change that, set --node-lease-duration-seconds."
         )
     if options.clock_mode != "real":
-        lines.append(f"The clock is {options.clock_mode}. To advance it, run:  {get_sim_command()} clock advance 10s")
+        command = f"{get_sim_command()} clock advance 10s{_format_kubeconfig_option(kubeconfig)}"
+        lines.append(f"The clock is {options.clock_mode}. To advance it, run:  {command}")
     return lines
 
 

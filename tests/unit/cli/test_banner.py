@@ -44,6 +44,13 @@ def test_banner_offers_the_kubectl_of_run_py(monkeypatch: pytest.MonkeyPatch) ->
     assert banner_lines()[1] == "kubectl: python3 run.py kubectl get nodes"
 
 
+def test_clock_command_of_run_py_names_a_second_servers_kubeconfig(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv(PROGRAM_ENV_VAR, "python3 run.py")
+    assert banner_lines()[-1].endswith("python3 run.py clock advance 10s --kubeconfig /k")
+    monkeypatch.setattr(banner, "KUBECONFIG", KUBECONFIG)
+    assert banner_lines()[-1].endswith("python3 run.py clock advance 10s")
+
+
 def test_banner_offers_kubectl_for_a_server_with_tokens() -> None:
     assert banner_lines(token_file=Path("tokens.csv"))[1].endswith("kubectl get nodes")
 
