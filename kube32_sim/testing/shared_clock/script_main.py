@@ -196,13 +196,18 @@ def _suggest_module(error: BaseException, script: Path | None) -> str:
 
 def _explain_hidden_uvloop(error: BaseException) -> str:
     """Return a line with remedies if an import of uvloop has failed, and otherwise ""."""
-    missing_module = error.name if isinstance(error, ModuleNotFoundError) else None
-    if not missing_module or missing_module.partition(".")[0] != "uvloop":
+    if not _is_caused_by_uvloop_import(error):
         return ""
     return (
         "\nhint: kube32.start hides uvloop, because that loop would hold the shared clock; catch the ImportError and "
         'use asyncio.run, or run the script with subprocess.Popen under @pytest.mark.kube32(clock="ticking")'
     )
+
+
+def _is_caused_by_uvloop_import(error: BaseException) -> bool:
+    """Check an error and its context, because a script may exit with its own advice to install uvloop."""
+    missing = [each.name or "" for each in (error, error.__context__) if isinstance(each, ModuleNotFoundError)]
+    return any(name.partition(".")[0] == "uvloop" for name in missing)
 
 
 def _report_thread_error(report: Report, error: BaseException) -> None:

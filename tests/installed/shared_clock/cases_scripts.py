@@ -87,6 +87,7 @@ def test_script_has_no_input_no_uvloop_and_no_pytest(kube32: Kube32) -> None:
         "from uvloop import run",
         "import uvloop.loop",
         "import helper",
+        "try: import uvloop\nexcept ImportError: sys.exit('install uvloop')",
         "threading.Thread(target=__import__, args=['uvloop']).start()",
     ],
 )
