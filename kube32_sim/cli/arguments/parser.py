@@ -96,7 +96,7 @@ class Parser(argparse.ArgumentParser):
             message += ' (use OPTION=VALUE if the value starts with "-")'
         elif message.endswith("required: ACTION"):
             message += f" ({', '.join(self._get_subcommands())})"
-        elif message.endswith("required: COMMAND"):  # This is what a plain `kube32 sim` runs.
+        elif message == "the following arguments are required: COMMAND":  # This is what a plain `kube32 sim` runs.
             self.exit(
                 2,
                 f"{self.format_usage()}{self.prog}: error: {message} ({', '.join(self._list_commands())})\n"
