@@ -213,7 +213,7 @@ def _start_refusing_server() -> str:
 
 class _RefusingHandler(BaseHTTPRequestHandler):
     def refuse(self) -> None:
-        _refusals.append(f"a client sent {self.command} {self.path} with the default kubeconfig, which has no cluster")
+        _refusals.append(f"a client sent {self.command} {self.path} without the kubeconfig of a fixture's cluster")
         self.rfile.read(int(self.headers.get("Content-Length", 0)))  # Unread data would reset the connection.
         code = HTTPStatus.FORBIDDEN  # Clients do not retry after this status.
         status = {"apiVersion": "v1", "kind": "Status", "status": "Failure", "code": code, "message": ADVICE}
