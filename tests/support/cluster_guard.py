@@ -39,6 +39,7 @@ from typing import Any, NoReturn
 
 import pytest
 
+from kube32_sim.apimachinery.util.threads import THREAD_NAME
 from kube32_sim.apimachinery.util.unmocked import unmocked_os
 from kube32_sim.client.kubeconfig import Access, write_kubeconfig
 from kube32_sim.testing.environment import CLUSTER_SELECTORS, HOST
@@ -77,8 +78,9 @@ class ClusterGuard:
         self._home = os.path.expanduser("~")
         directory = join(escape(self._home), ".kube")
         self._user_files = {
-            *glob(f"{directory}/*"),
-            *filter(_read_urls, glob(f"{directory}/*/*")),  # Subdirectories also hold caches and programs.
+            *glob(f"{directory}/*", include_hidden=True),
+            # Subdirectories also hold caches and programs.
+            *filter(_read_urls, glob(f"{directory}/*/*", include_hidden=True)),
             *map(os.path.realpath, split_kubeconfigs(environ.get("KUBECONFIG", ""))),
             *split_kubeconfigs(environ.get(_FILES_VARIABLE, "")),
         }
@@ -207,7 +209,8 @@ def _start_refusing_server() -> str:
     """
     server = ThreadingTCPServer((HOST, 0), _RefusingHandler)
     server.daemon_threads = True
-    Thread(target=server.serve_forever, kwargs={"poll_interval": None}, name="cluster-guard", daemon=True).start()
+    name = f"{THREAD_NAME} guard"  # With another name, a wait would expect this thread to act on the cluster.
+    Thread(target=server.serve_forever, kwargs={"poll_interval": None}, name=name, daemon=True).start()
     return f"http://{HOST}:{server.server_address[1]}"
 
 

@@ -7,6 +7,7 @@ import re
 import shutil
 import subprocess
 import sys
+import threading
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -16,6 +17,7 @@ from xml.etree import ElementTree
 import pytest
 
 from kube32_sim import Cluster
+from kube32_sim.apimachinery.util.threads import list_threads
 from kube32_sim.testing import Kube32
 from tests.support.programs import DEFAULT_KUBECTL
 from tests.support.servers import CLONE, command_environment
@@ -54,7 +56,11 @@ MISTAKES = {
     "kubectl_without_variable": "def test_it(kube32): subprocess.run(CORDON, env=os.environ | {'KUBECONFIG': ''})",
     "kubectl_with_variable": "def test_it(kube32): subprocess.run(CORDON, env=os.environ | {'KUBECONFIG': REAL})",
     "kubectl_with_path": "def test_it(kube32): subprocess.run([*CORDON, f'--kubeconfig={REAL}'])",
-    "system_no_variable": "def test_it(monkeypatch): monkeypatch.delenv('KUBECONFIG'); os.system('kubectl get no')",
+    "system_no_variable": """
+def test_it(monkeypatch):
+    monkeypatch.delenv("KUBECONFIG", raising=False)
+    os.system(" ".join(CORDON))
+""",
     "subdirectory": "def test_it(kube32): cordon(connect('~/.kube/configs/work'))",
     "login": """
 def test_it():
@@ -173,6 +179,11 @@ def test_users_test_uses_the_simulator_or_fails_with_advice(
     for failure in failures:
         assert "own test suite does not use isolation" in failure
         assert "outside the clone" in failure
+
+
+def test_guards_thread_does_not_prolong_a_futile_wait() -> None:
+    [guard] = [thread for thread in threading.enumerate() if thread.name.endswith("guard")]
+    assert guard not in list_threads()
 
 
 def test_users_conftest_is_guarded(clone: Clone, decoy: Kube32) -> None:

@@ -11,6 +11,7 @@ import os
 import runpy
 import subprocess
 import sys
+from functools import wraps
 from pathlib import Path
 from typing import Any
 
@@ -47,6 +48,7 @@ def _deny_linux_facilities(event: str, arguments: tuple[Any, ...]) -> None:
         raise AttributeError(f"symbol not found: {arguments[1]}")
 
 
+@wraps(subprocess.Popen.__init__)
 def _start_process(self: subprocess.Popen[Any], args: Any, *rest: Any, **options: Any) -> None:
     """Run an isolated Python script, such as a local program's supervisor, through this file: it ignores PYTHONPATH."""
     if isinstance(args, list) and args[:3] == [sys.executable, "-I", "-S"] and args[3].endswith(".py"):
