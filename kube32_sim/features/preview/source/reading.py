@@ -176,6 +176,8 @@ async def read_cluster(
                 # A server also answers 403 for a group that it lacks, as every real cluster lacks the simulator's.
                 if not versions or resource.group in ("", *versions):
                     await _list_if_allowed(client, builder, request, resource)
+            # The unreadable kinds share one warning, which lists them alphabetically.
+            builder.warnings = Warnings(sorted(builder.warnings, key=lambda warning: warning.objects))
             await _read_hints(client, builder, manifests, versions)
             requests = _plan_replacement_lists(pods.items, builder.objects) if displaces_pods else []
             for request in (*requests, *plan_extra_lists(manifests, builder.list_policies())):
