@@ -179,7 +179,9 @@ async def test_other_malformed_requests_are_not_taken_for_tls(bare: Engine, capl
     async with connected(bare.port) as wire:
         await wire.send(b"\x00\x16 nonsense\r\n\r\n")
         assert (await wire.read_response()).status == 400
-    assert caplog.messages == []
+    [message] = caplog.messages
+    assert message.startswith("rejected a malformed HTTP request: ")
+    assert "TLS" not in message
 
 
 def resolve_to(monkeypatch: pytest.MonkeyPatch, *hosts: str) -> None:
