@@ -80,7 +80,7 @@ def test_startup_fails_cleanly_on_full_disk(tmp_path: Path, monkeypatch: pytest.
     soft, hard = resource.getrlimit(resource.RLIMIT_FSIZE)
     resource.setrlimit(resource.RLIMIT_FSIZE, (path.stat().st_size // 2, hard))
     try:
-        process = start_command(["serve", "--port", "0", "--store", f"sqlite:{path}"], log)
+        process = start_command(["serve", "--port", "0", "--kubeconfig", "config", "--store", f"sqlite:{path}"], log)
     finally:
         resource.setrlimit(resource.RLIMIT_FSIZE, (soft, hard))
     assert process.wait(WAIT_TIMEOUT) == 1
@@ -125,7 +125,7 @@ def test_invalid_store_path_fails_startup_with_one_line_error(
 ) -> None:
     path, log = tmp_path / "store", tmp_path / "log"
     prepare(path)
-    process = start_command(["serve", "--port", "0", "--store", f"sqlite:{path}"], log)
+    process = start_command(["serve", "--port", "0", "--kubeconfig", "config", "--store", f"sqlite:{path}"], log)
     assert process.wait(WAIT_TIMEOUT) == 1
     clean_up_process(process)
     [line] = log.read_text().splitlines()
