@@ -17,6 +17,10 @@ def is_clean_exit(error: BaseException) -> bool:
 
 def describe_failure(error: BaseException) -> str:
     """Return a traceback without the frames that only run the program."""
-    summary = traceback.TracebackException.from_exception(error)
+    try:
+        summary = traceback.TracebackException.from_exception(error)
+    except ImportError:
+        # Python 3.15 imports the parent of a missing module to suggest a fix, which fails for the hidden uvloop.
+        return "".join(traceback.format_tb(error.__traceback__, limit=-1)) + f"{type(error).__name__}: {error}"
     summary.stack[:] = [frame for frame in summary.stack if not frame.filename.startswith(HIDDEN_FILES)]
     return "".join(summary.format()).rstrip()
