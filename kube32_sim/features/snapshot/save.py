@@ -95,7 +95,7 @@ class SnapshotSaver:
                 await self._get_page(versions[0], {"limit": "1"})
         namespaces = await self._client.request("GET", "/api/v1/namespaces", {"limit": "1"})
         revision = str(namespaces["metadata"]["resourceVersion"])
-        clock = await self._get_clock()
+        clock = await self._get_clock(version)
         types = await self._choose_versions(served, revision)
         lines: list[bytes] = []
         for done, discovered in enumerate(types):
@@ -136,11 +136,16 @@ class SnapshotSaver:
         included = (discovered for discovered in chosen.values() if discovered.resource not in self._excluded)
         return sorted(included, key=_get_dependency_sort_key)
 
-    async def _get_clock(self) -> JsonObject | None:
-        """Return the Clock, or None if the server is not a simulator."""
+    async def _get_clock(self, server_version: str) -> JsonObject | None:
+        """Return a simulator's Clock, or None if the server has none or the user may not read it.
+
+        Raises ApiError for any other failure, because the snapshot would lose the simulator's time and settings.
+        """
         try:
             return await self._client.request("GET", build_path(CLOCKS, name="cluster"))
-        except ApiError:
+        except ApiError as error:
+            if _SIM_VERSION_SUFFIX in server_version and error.code not in (403, 404):
+                raise
             return None
 
     async def _iter_objects(self, discovered: DiscoveredResource, revision: str) -> AsyncIterator[JsonObject]:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
@@ -182,9 +181,7 @@ async def read_cluster(
             requests = _plan_replacement_lists(pods.items, builder.objects) if displaces_pods else []
             for request in (*requests, *plan_extra_lists(manifests, builder.list_policies())):
                 await _discover_and_list(client, builder, request)
-            clock: JsonObject = {"metadata": {}}
-            with suppress(ApiError):  # Only a simulator has a Clock.
-                clock = await client.get(CLOCKS, "", "cluster")
+            clock = await _read_clock(client, versions)
             options = read_options(clock)
             # Strict kubelets check each pod's WebAssembly module, which is stored in a Blob.
             if strict or options.get("strict"):
@@ -211,6 +208,20 @@ async def _discover_groups(client: HttpClient) -> dict[str, list[str]]:
     except ApiError:
         return {}
     return {group["name"]: [item["version"] for item in group["versions"]] for group in groups}
+
+
+async def _read_clock(client: HttpClient, versions: Mapping[str, Sequence[str]]) -> JsonObject:
+    """Return a simulator's Clock, or an empty object if the server has none or the user may not read it.
+
+    Raises ApiError for any other failure, because the Clock has the simulator's settings, which decide the answer.
+    """
+    try:
+        return await client.get(CLOCKS, "", "cluster")
+    except ApiError as error:
+        may_be_simulator = not versions or sim.GROUP in versions
+        if may_be_simulator and error.code not in (403, 404):
+            raise
+        return {"metadata": {}}
 
 
 async def _read_hints(
