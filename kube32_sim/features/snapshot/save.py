@@ -139,7 +139,7 @@ class SnapshotSaver:
     async def _get_clock(self, server_version: str) -> JsonObject | None:
         """Return a simulator's Clock, or None if the server has none or the user may not read it.
 
-        Raises ApiError for any other failure, because the snapshot would lose the simulator's time and settings.
+        Raises ApiError if a simulator fails in another way, because the snapshot would lose its time and settings.
         """
         try:
             return await self._client.request("GET", build_path(CLOCKS, name="cluster"))

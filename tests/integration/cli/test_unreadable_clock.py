@@ -12,9 +12,9 @@ from tests.support.objects import pod_manifest
 CLOCK = "/apis/sim.kube32.io/v1alpha1/clocks/cluster"
 
 
-@pytest.fixture
-def cluster():
-    with Cluster(profile="kestrel", clock="virtual") as cluster:
+@pytest.fixture(params=[False, True], ids=["default", "strict"])
+def cluster(request):
+    with Cluster(profile="kestrel", clock="virtual", strict=request.param) as cluster:
         yield cluster
 
 

@@ -213,7 +213,7 @@ async def _discover_groups(client: HttpClient) -> dict[str, list[str]]:
 async def _read_clock(client: HttpClient, versions: Mapping[str, Sequence[str]]) -> JsonObject:
     """Return a simulator's Clock, or an empty object if the server has none or the user may not read it.
 
-    Raises ApiError for any other failure, because the Clock has the simulator's settings, which decide the answer.
+    Raises ApiError for any other failure if the server may be a simulator, whose settings decide the answer.
     """
     try:
         return await client.get(CLOCKS, "", "cluster")
