@@ -127,6 +127,7 @@ def _select_write_rules(profile: Profile, *, has_scheduler: bool, binds_on_creat
         cascade_by_default=profile.api.cascade_by_default,
         force_status_writes=binds_on_creation,
         moves_evicted_pods=profile.api.kube32_group and has_scheduler,
+        requeues_victims=profile.scheduler == "kestrel",
         without_finalizers=surface.SERVED_RESOURCES if profile.api.strict else (),
     )
 

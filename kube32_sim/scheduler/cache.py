@@ -16,10 +16,11 @@ from itertools import count
 from typing import Any, Protocol
 
 from kube32_sim.apimachinery.group_resources import NODES, PODS
-from kube32_sim.apimachinery.meta import find_condition, get_namespaced_name
+from kube32_sim.apimachinery.meta import find_condition, get_controller_of, get_namespaced_name
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.core.node_state import list_constant_resources, reports_free_resources
-from kube32_sim.apis.core.pod.state import SCHEDULER_NAMES, is_finished, is_pending_or_waiting
+from kube32_sim.apis.core.pod.state import SCHEDULER_NAMES, is_finished, is_pending_or_waiting, is_terminating
+from kube32_sim.apis.sim.annotations import Preemption, get_preemption
 from kube32_sim.kestrel.bindings import Bindings, Pod
 from kube32_sim.kestrel.models import ZONE, Amounts, Node, PodSpec, Taint
 from kube32_sim.kestrel.policies import SchedulingPolicy
@@ -63,10 +64,12 @@ class PodInfo:
     """One revision of a pod.
 
     Attributes:
-        order: Sort key in the scheduling queue: priority, creation time, arrival.
+        order: Sort key in the scheduling queue: priority, creation time, arrival. A requeued victim precedes the other
+            pods of its priority, and has its `seq` in place of its arrival.
         unsettled: The pod is Pending or has a waiting container, so no node report includes it.
         message: Message of the PodScheduled condition of a pending pod.
         started: `status.startTime`, or "".
+        preemption: The pod's latest preemption, if the algorithm places its victims again.
         seq: Sequence number of the pod's first assignment to a node, or 0. Preemption prefers newer victims.
         assumed: The pod counts on `node`, but is not bound yet.
     """
@@ -84,6 +87,8 @@ class PodInfo:
     terminating: bool
     message: str
     started: str
+    has_controller: bool = False
+    preemption: Preemption | None = None
     seq: int = 0
     assumed: bool = False
 
@@ -91,6 +96,16 @@ class PodInfo:
     def attempt_key(self) -> tuple[str, int | None]:
         """The (UID, generation) key under which retries are counted. A spec change starts a new count."""
         return self.uid, self.generation
+
+    @property
+    def is_requeued(self) -> bool:
+        """Whether the pod is a victim that has left its node and waits for another."""
+        return self.pending and self.preemption is not None
+
+    @property
+    def is_newly_requeued(self) -> bool:
+        """Whether the pod is a requeued victim that has not been reported as unschedulable yet."""
+        return self.is_requeued and not self.message
 
 
 @dataclass(slots=True)
@@ -136,6 +151,7 @@ class ResourceModel:
         capacity_is_allocatable: Scores are relative to allocatable, so crediting a pod also raises the capacity.
         remembers_reported_pods: Keep crediting a pod that changes or leaves, until its board reports again. Otherwise
             the board looks fuller than it is for that long, and a preemption would evict more pods than it needs.
+        requeues_victims: A preempted pod without a controller is placed again.
         load_order: Sort key that recovers the binding order of stored pods, if the order matters.
         related_kinds: The kinds besides Node and Pod that the algorithm reads.
         constant_resources: The resources from which no node is taken to subtract its pods. A node's annotations
@@ -150,6 +166,7 @@ class ResourceModel:
     scheduler_names: frozenset[str] = SCHEDULER_NAMES
     capacity_is_allocatable: bool = False
     remembers_reported_pods: bool = False
+    requeues_victims: bool = False
     load_order: Callable[[JsonObject], tuple[str, int, str]] | None = None
     related_kinds: Mapping[GroupResource, str] = field(default_factory=dict)
     constant_resources: tuple[str, ...] = ()
@@ -180,6 +197,7 @@ class SchedulerCache:
     Attributes:
         table: Nodes with their remaining resources.
         waiting: Pending pods by key.
+        victims: The preempted pods that are stopping in order to be requeued, or have just been requeued, by key.
         unsupported: Bound pods that have unsupported anti-affinity terms, by key.
         priorities: Number of assigned pods by priority.
         position: Increases with every change that can affect a decision. A rollback restores it.
@@ -193,6 +211,7 @@ class SchedulerCache:
         self.picker = NodePicker(self.table)
         self.pods: dict[str, PodInfo] = {}
         self.waiting: dict[str, PodInfo] = {}
+        self.victims: dict[str, PodInfo] = {}
         self.unsupported: dict[str, PodInfo] = {}
         self.priorities: Counter[int] = Counter()
         self.position = 0
@@ -204,6 +223,7 @@ class SchedulerCache:
         self._objects: dict[tuple[str, str], dict[str, JsonObject]] = {}
         self._sequence = count(1)
         self._incoming: PodInfo | None = None
+        self._last_deleted: PodInfo | None = None
         self._undo: list[Callable[[], object]] | None = None
 
     @contextmanager
@@ -270,6 +290,7 @@ class SchedulerCache:
         stored = event.stored
         if stored.group_resource == PODS:
             if event.type == "DELETED":
+                self._last_deleted = self.pods.get(stored.key)
                 self.drop_pod(stored.key)
             else:
                 self.put_pod(stored.get_object(), stored.revision)
@@ -412,6 +433,8 @@ class SchedulerCache:
             "deletionTimestamp" in metadata,
             get_scheduled_condition(obj).get("message", "") if pending else "",
             str(status.get("startTime") or ""),
+            get_controller_of(obj) is not None,
+            get_preemption(obj) if self.model.requeues_victims else None,
         )
 
     def read_incoming_pod(self, obj: JsonObject) -> PodInfo:
@@ -424,7 +447,8 @@ class SchedulerCache:
         key = get_namespaced_name(obj)
         previous = self.pods.get(key) or self._incoming
         self._incoming = None
-        if is_finished(obj):
+        is_stopping_victim = self.model.requeues_victims and is_terminating(obj) and get_preemption(obj) is not None
+        if is_finished(obj) and not is_stopping_victim:
             self.drop_pod(key)
             return
         if previous is not None and previous.uid != obj["metadata"].get("uid", ""):
@@ -433,10 +457,16 @@ class SchedulerCache:
         pod = self.read_pod(obj, revision, previous)
         if previous is not None and previous.assumed and pod.pending:
             pod = replace(pod, node=previous.node, pending=False, assumed=True)
-        if pod.node or pod.nominated:
+        if is_finished(obj):
+            pod.node = ""  # The victim has freed its room, but keeps its `seq` until it is requeued.
+        if pod.is_requeued and previous is None and self._last_deleted and self._last_deleted.key == key:
+            previous = self._last_deleted  # One write has replaced the stopped victim with this pod.
+        if pod.node or pod.nominated or pod.preemption:
             pod.seq = (previous.seq if previous else 0) or next(self._sequence)
         elif previous is not None and not previous.nominated:
             pod.seq = previous.seq
+        if pod.is_requeued:
+            pod.order = (pod.order[0], "", pod.seq)
         self._set_pod(pod.key, pod)
 
     def assume_pod(self, key: str, node: str) -> None:
@@ -468,6 +498,7 @@ class SchedulerCache:
         )
         if old is not None:
             self.waiting.pop(key, None)
+            self.victims.pop(key, None)
             self.unsupported.pop(key, None)
             if source:
                 del self._assigned[source][key]
@@ -481,6 +512,8 @@ class SchedulerCache:
             self.pods[key] = new
             if new.pending:
                 self.waiting[key] = new
+            if new.preemption and (new.terminating or new.is_newly_requeued):
+                self.victims[key] = new
             if new.node and new.requirements.unsupported_terms:
                 self.unsupported[key] = new
             if target:

@@ -5,7 +5,7 @@ Follows `pkg/scheduler/framework/preemption` of Kubernetes 1.36.
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterator
+from collections.abc import Callable, Container, Iterator, Mapping
 
 from kube32_controllers.common.scheduler import (
     COMPONENT,
@@ -14,7 +14,7 @@ from kube32_controllers.common.scheduler import (
     build_unschedulable_condition,
 )
 from kube32_controllers.common.util.pod_conditions import build_disruption_condition, with_condition
-from kube32_sim.apimachinery.meta import get_namespaced_name
+from kube32_sim.apimachinery.meta import get_annotations, get_namespaced_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
 from kube32_sim.apis.core.pod.state import is_finished, is_terminating
@@ -37,11 +37,18 @@ def plan_nomination(pod: JsonObject, decision: Decision, now: str) -> tuple[Acti
 
 
 def plan_preemptions(
-    pod: JsonObject, decision: Decision, lister: Lister, *, now: str, assumed: Container[str] = ()
+    pod: JsonObject,
+    decision: Decision,
+    lister: Lister,
+    *,
+    now: str,
+    assumed: Container[str] = (),
+    annotate: Callable[[JsonObject], Mapping[str, str]] = lambda victim: {},
 ) -> Iterator[Action]:
     """Yield the actions that make room for a pod on its nominated node.
 
-    `assumed` holds the keys of the pods that occupy a node although they are not bound yet.
+    `assumed` holds the keys of the pods that occupy a node although they are not bound yet. `annotate` returns the
+    annotations that a victim gets before it is deleted.
     """
     for key in decision.victims + decision.displaced:
         namespace, _, name = key.partition("/")
@@ -49,6 +56,11 @@ def plan_preemptions(
         if victim is None or is_terminating(victim) or is_finished(victim):
             continue
         if victim["spec"].get("nodeName") or key in assumed:
+            if added := annotate(victim):
+                victim = {
+                    **victim,
+                    "metadata": {**victim["metadata"], "annotations": {**get_annotations(victim), **added}},
+                }
             yield from _plan_eviction(victim, pod, decision.nominated, now)
         else:  # A pod that is only nominated loses its nomination.
             yield _build_status_update(victim, _with_nomination(victim.get("status") or {}, ""))

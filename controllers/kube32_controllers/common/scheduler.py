@@ -188,7 +188,8 @@ class Scheduler(SweepingController):
     def sweep(self, lister: Lister, now: float) -> Iterator[str | None]:
         """Yield the keys of the pods to reconcile in this scheduling pass.
 
-        The pods that can be bound or nominated come first, in queue order, and then those with a new failure.
+        The pods that can be bound or nominated, or that have just been requeued, come first, in queue order. Those
+        with a new failure follow.
 
         Pods are evaluated lazily, so each decision accounts for the earlier bindings. A periodic None tells the runner
         to yield to the event loop.
@@ -213,7 +214,7 @@ class Scheduler(SweepingController):
             if self.cache.waiting.get(pod.key) is not pod:  # It changed while this pass was suspended.
                 continue
             decision = self.algorithm.schedule(pod)
-            if decision.node is not None or decision.nominated or decision.deallocate:
+            if decision.node is not None or decision.nominated or decision.deallocate or pod.is_newly_requeued:
                 yield pod.key
             elif decision.reason is None:
                 continue

@@ -30,8 +30,9 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, ObjectRef, record_placement
 from kube32_sim.apimachinery.util.metrics import stopwatch
 from kube32_sim.apis.core.pod.state import is_terminating
+from kube32_sim.apis.sim.annotations import get_preemption
 from kube32_sim.client import PODS
-from kube32_sim.client.runtime.controller import Action, Emit, Lister, ReconcileResult, Update
+from kube32_sim.client.runtime.controller import Action, Emit, Lister, ReconcileResult, Update, build_object_reference
 from kube32_sim.scheduler.cache import PodInfo, get_scheduled_condition
 from kube32_sim.scheduler.interface import Decision, SchedulingAlgorithm
 
@@ -53,7 +54,7 @@ class BoardScheduler(Scheduler):
         started = stopwatch()
         info = self.cache.read_incoming_pod(pod)
         self.on_attempt(pod, info)
-        decision = self.algorithm.schedule(info)
+        decision = self._schedule_new_pod(pod, info, now)
         if decision.node is None:
             condition = build_unschedulable_condition(decision.message, now, pod["metadata"].get("generation"))
         else:
@@ -64,6 +65,10 @@ class BoardScheduler(Scheduler):
             pod["status"]["nominatedNodeName"] = decision.nominated
         record_placement(pod, self.algorithm.describe(decision))
         self.metrics.record("unschedulable" if decision.node is None else "scheduled", stopwatch() - started)
+
+    def _schedule_new_pod(self, pod: JsonObject, info: PodInfo, now: str) -> Decision:
+        """Return the decision for a pod that is being created."""
+        return self.algorithm.schedule(info)
 
     def _try_pending_pod(self, pod: JsonObject, info: PodInfo, lister: Lister, now: float) -> ReconcileResult:
         """Try a pending pod again: bind it if it fits now, or else report why not and plan the next try."""
@@ -139,11 +144,15 @@ def build_scheduled_condition(now: str) -> JsonObject:
 
 
 def build_creation_event(pod: JsonObject) -> Emit | None:
-    """Return the Event that reports what `bind_on_create` did with a pod, or None if it did nothing.
+    """Return the Event that reports what the scheduler did with a new pod, or None if it did nothing.
 
     Record it only once the pod is stored, because the write may still fail or be a dry run.
     """
     condition = get_scheduled_condition(pod)
+    if not condition and (preemption := get_preemption(pod)):
+        # The victim's own Events name its earlier UID, so `kubectl describe` no longer shows them.
+        message = f"Preempted by pod {preemption.preemptor}, and queued again"
+        return Emit(build_object_reference("v1", "Pod", pod), "Normal", "Requeued", message, COMPONENT)
     if condition.get("status") == "True" and pod["spec"].get("nodeName"):
         return build_scheduled_event(pod, pod["spec"]["nodeName"])
     if condition.get("status") == "False" and condition.get("reason") == "Unschedulable":

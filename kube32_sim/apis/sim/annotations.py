@@ -6,11 +6,12 @@ The kubelet and the pod log endpoint act on them. Admission warns about unknown 
 from __future__ import annotations
 
 import math
+import re
 from collections.abc import Callable, Mapping
 from typing import Any, Literal, NamedTuple, cast
 
 from kube32_sim.apimachinery import quantity
-from kube32_sim.apimachinery.clock.timestamps import format_rfc3339_micro, parse_optional_time
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, format_rfc3339_micro, parse_optional_time
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import parse_duration
@@ -35,6 +36,7 @@ CPU_USAGE = PREFIX + "cpu-usage"
 MEMORY_USAGE = PREFIX + "memory-usage"
 FAULT = PREFIX + "fault"
 FAULT_PERIOD = PREFIX + "fault-period"  # on a Node: see `FaultPeriod`
+PREEMPTED = PREFIX + "preempted"  # on a Pod: see `Preemption`
 BOARD_DEFINITION = PREFIX + "board-definition"  # fields of a user-defined board type, as JSON
 RUNS_AS = PREFIX + "runs-as"  # the type as which a simulated kubelet runs a Node (see `kubelet.takeover`)
 # On a Node to which a snapshot load gave a simulated kubelet: "stopped" if it also set that fault, or else "running".
@@ -45,6 +47,7 @@ ASSUME_SECRETS = PREFIX + "assume-secrets"  # on a Namespace: its pods do not wa
 ASSUME_SECRETS_FOR = PREFIX + "assume-secrets-for"
 
 FOREVER = "forever"  # value of `run-seconds`
+_REVISION = re.compile("[0-9]{1,19}")
 
 
 def is_job_or_hook_pod(metadata: Mapping[str, Any]) -> bool:
@@ -179,6 +182,45 @@ def parse_pod_fault(text: str) -> PodFault | None:
     return None
 
 
+class Preemption(NamedTuple):
+    """The latest preemption of a pod without a controller, which the `kestrel` scheduler records on the pod.
+
+    Attributes:
+        preemptor: The `namespace/name` of the pod that needed the room.
+        time: The Unix time of the eviction.
+        started: When the pod started on its first node, in RFC 3339. This is its age among victims, wherever it moves.
+        revision: Its last resourceVersion on that node, which orders pods that started in the same second.
+    """
+
+    preemptor: str
+    time: float
+    started: str
+    revision: int
+
+    def format(self) -> str:
+        return f"by {self.preemptor} at {format_rfc3339(self.time)} started {self.started} revision {self.revision}"
+
+
+def get_preemption(pod: JsonObject) -> Preemption | None:
+    """Return the preemption that is recorded on a pod, or None if the annotation is missing or invalid."""
+    match get_annotations(pod).get(PREEMPTED, "").split():
+        case ["by", preemptor, "at", evicted, "started", started, "revision", revision]:
+            time = parse_optional_time(evicted)
+            if time is not None and _REVISION.fullmatch(revision):
+                return Preemption(preemptor, time, started, int(revision))
+    return None
+
+
+def without_preemption(pod: JsonObject) -> JsonObject:
+    """Return a copy of a pod without the record of its preemption, or the pod itself if it has none."""
+    if PREEMPTED not in get_annotations(pod):
+        return pod
+    metadata = dict(pod["metadata"])
+    if others := {name: value for name, value in metadata.pop("annotations").items() if name != PREEMPTED}:
+        metadata["annotations"] = others
+    return {**pod, "metadata": metadata}
+
+
 def parse_seconds(text: str) -> float | None:
     """Parse a finite, non-negative number of seconds. Return None if it is invalid."""
     try:
@@ -220,6 +262,7 @@ KNOWN_ANNOTATIONS: Mapping[str, Mapping[str, ValueRule]] = {
         READY_AFTER_SECONDS: _SECONDS,
         FAULT: ValueRule(lambda text: parse_pod_fault(text) is not None, f"not one of {POD_FAULT_SYNTAX}"),
         LOG: ValueRule(lambda text: True, "not a string"),
+        PREEMPTED: ValueRule(bool, "not the record of a preemption"),
         **_USAGE_RULES,
     },
     "Node": {

@@ -6,23 +6,28 @@ address or node capacity. With etcd, `Store.guard` turns such a race into a Tran
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 
 import orjson
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.clock.base import Clock
-from kube32_sim.apimachinery.group_resources import QUOTAS
+from kube32_sim.apimachinery.group_resources import PODS, QUOTAS
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.causes import CURRENT_CAUSE, Cause, attribute_writes_to, build_cause_ref
+from kube32_sim.apimachinery.util.ids import IdGenerator
+from kube32_sim.apis.sim.annotations import Preemption, get_preemption, without_preemption
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig, quota
-from kube32_sim.apiserver.admission.request import DELETE
+from kube32_sim.apiserver.admission.request import CREATE, DELETE
 from kube32_sim.apiserver.registry import identity
 from kube32_sim.apiserver.registry.deletion import ensure_deleted, is_finalized, plan_deletion
 from kube32_sim.apiserver.registry.field_manager import preserve_timestamps
 from kube32_sim.apiserver.registry.interfaces import WriteObserver, WriteRequest, WriteResult, WriteRules
+from kube32_sim.apiserver.registry.planner import Planner
 from kube32_sim.apiserver.registry.reader import read_latest
+from kube32_sim.apiserver.registry.requeuing import build_requeued_pod, is_step_of_preemption
 from kube32_sim.apiserver.registry.write import KindHook, ObjectChangedError, Write
 from kube32_sim.options import format_flag_name
 from kube32_sim.storage.interface import (
@@ -44,12 +49,16 @@ class Committer:
         *,
         store: Store,
         clock: Clock,
+        ids: IdGenerator,
+        planner: Planner,
         config: AdmissionConfig,
         observers: Sequence[WriteObserver],
         rules: WriteRules,
     ) -> None:
         self._store = store
         self._clock = clock
+        self._ids = ids
+        self._planner = planner
         self._config = config
         self._observers = observers
         self._rules = rules
@@ -216,6 +225,13 @@ class Committer:
         old = write.current.get_object()
         finalize = resource_type.group_resource not in self._rules.without_finalizers
         obj, removed = plan_deletion(resource_type, old, write.delete_options, self._clock.now(), finalize=finalize)
+        may_be_victim = self._rules.requeues_victims and resource_type.group_resource == PODS
+        if may_be_victim and (preemption := get_preemption(old)):
+            if not is_step_of_preemption(write, old, self._store):
+                obj = without_preemption(obj)
+            elif obj["metadata"].get("deletionGracePeriodSeconds") == 0 and not request.dry_run:
+                await self._requeue(write, old, preemption)
+                return WriteResult(None, obj, removed=True)
         is_immediate = removed and obj is old
         replacement: JsonObject | RemoveMarker = RemoveMarker() if is_immediate else obj
         change = await self._compare_and_swap(write, None if request.dry_run else replacement)
@@ -226,6 +242,42 @@ class Committer:
         if removed and not is_immediate:  # As in upstream, watchers first see the object marked for deletion.
             write.stored = await ensure_deleted(self._store, change.stored)
         return WriteResult(write.stored, removed=removed)
+
+    async def _requeue(self, write: Write, victim: JsonObject, preemption: Preemption) -> None:
+        """Replace a victim that has stopped with a pending pod. Its finalizers pass to that pod."""
+        text = f"the pod was queued again after {preemption.preemptor} preempted it, because it has no controller"
+        cause = Cause("default-scheduler", "Requeued", text, build_cause_ref("Pod", victim))
+        try:
+            await self.replace(write.request, build_requeued_pod(victim), write.check_unchanged, cause=cause)
+        except KeyNotFoundError:
+            raise ObjectChangedError from None
+
+    async def replace(
+        self,
+        request: WriteRequest,
+        obj: JsonObject,
+        check: Callable[[StoredObject], None],
+        *,
+        cause: Cause | None = None,
+    ) -> StoredObject:
+        """Delete an object and create `obj` with a new UID in one write, unless `check` raises for the stored one.
+
+        `cause` explains the creation, if that has another reason than the deletion. Raise KeyNotFoundError if the
+        object is missing.
+        """
+        new = orjson.loads(orjson.dumps(obj))
+        del new["metadata"]["resourceVersion"]
+        new["metadata"]["uid"] = self._ids.generate_uid()
+        change = await self._store.replace(request.resource_type.group_resource, request.key, check, new)
+        assert change.previous is not None
+        last_state = change.previous.with_revision(change.stored.revision)
+        self.notify_changed(request, StoreWriteResult(last_state, change.previous, True), removed=True)
+        plan = self._planner.get_plan(request.resource_type, CREATE)
+        with attribute_writes_to(cause or CURRENT_CAUSE.get()):
+            self.notify_created(request, plan.hooks, change.stored)
+        if plan.plugins.enforces_quota:
+            await self.charge_quotas(request, change.stored, None)
+        return change.stored
 
     def notify_created(self, request: WriteRequest, hooks: Sequence[KindHook], stored: StoredObject) -> None:
         for observer in self._observers:

@@ -21,12 +21,14 @@ class WriteRules(NamedTuple):
         cascade_by_default: A deletion without a propagation policy deletes the dependents of every kind.
         force_status_writes: A status report creates a revision even if it changes nothing.
         moves_evicted_pods: An eviction migrates a Wasm pod if it can, instead of deleting it.
+        requeues_victims: A pod that the scheduler has marked as preempted is queued again instead of being removed.
         without_finalizers: The resources whose deletion ignores finalizers and propagation policies.
     """
 
     cascade_by_default: bool = True
     force_status_writes: bool = False
     moves_evicted_pods: bool = False
+    requeues_victims: bool = False
     without_finalizers: Container[GroupResource] = ()
 
 

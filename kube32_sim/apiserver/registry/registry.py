@@ -66,7 +66,6 @@ from kube32_sim.storage.interface import (
     RemoveMarker,
     Store,
     StoreUnavailableError,
-    StoreWriteResult,
     TransactionConflictError,
 )
 from kube32_sim.storage.logs import LogStore
@@ -159,7 +158,13 @@ class Registry:
             table=table, store=store, clock=clock, ids=ids, fields=self.fields, dynamic_admission=self.dynamic_admission
         )
         self._committer = Committer(
-            store=store, clock=clock, config=config, observers=extensions.observers, rules=rules
+            store=store,
+            clock=clock,
+            ids=ids,
+            planner=self.planner,
+            config=config,
+            observers=extensions.observers,
+            rules=rules,
         )
 
     def get(self, request: WriteRequest) -> StoredObject:
@@ -260,10 +265,12 @@ class Registry:
         except KeyNotFoundError:
             raise identity.build_not_found_error(request) from None
 
-    async def delete(self, request: WriteRequest, options: DeleteOptions, *, admit: bool = True) -> WriteResult:
+    async def delete(
+        self, request: WriteRequest, options: DeleteOptions, *, admit: bool = True, in_collection: bool = False
+    ) -> WriteResult:
         """Delete an object, or mark it for deletion if it has finalizers or a grace period.
 
-        Without `admit`, no webhook or policy sees the deletion.
+        Without `admit`, no webhook or policy sees the deletion. `in_collection` means that the request covers many.
         """
         self.reject_if_computed(request.resource_type, "delete")
         self._warn_about_orphans(request, options)
@@ -271,6 +278,7 @@ class Registry:
             request = request._replace(dry_run=options.dry_run)
         write = self._begin(request, DELETE, "")
         write.admit = admit
+        write.may_be_from_kubelet = not (options.propagation_policy or request.subresource or in_collection)
         if not admit and write.plan.may_suspend:
             write.plan = WritePlan(DELETE, write.plan.plugins)
         write.may_suspend = write.plan.may_suspend  # The object's size does not matter, because it is not processed.
@@ -293,7 +301,7 @@ class Registry:
             item_request = request._replace(namespace=stored.namespace, name=stored.name)
             item_options = replace(options, uid=stored.uid) if options.uid is None else options
             try:
-                await self.delete(item_request, item_options)
+                await self.delete(item_request, item_options, in_collection=True)
             except errors.ApiError as error:
                 was_recreated = error.code == 409 and not has_preconditions
                 if error.code != 404 and not was_recreated:
@@ -435,9 +443,7 @@ class Registry:
         Raises:
             ApiError: 409 if the stored object is missing, is being deleted, or does not have the UID of `obj`.
         """
-        new = orjson.loads(orjson.dumps(obj))
-        del new["metadata"]["resourceVersion"]
-        new["metadata"].update(uid=self.ids.generate_uid(), creationTimestamp=self.clock.now_rfc3339())
+        new = {**obj, "metadata": {**obj["metadata"], "creationTimestamp": self.clock.now_rfc3339()}}
 
         def check(current: StoredObject) -> None:
             if current.deleting or current.uid != obj["metadata"]["uid"]:
@@ -445,17 +451,9 @@ class Registry:
 
         await self.store.wait_until_writable()
         try:
-            change = await self.store.replace(request.resource_type.group_resource, request.key, check, new)
+            return await self._committer.replace(request, new, check)
         except KeyNotFoundError:
             raise identity.build_conflict_error(request) from None
-        assert change.previous is not None
-        last_state = change.previous.with_revision(change.stored.revision)
-        self._committer.notify_changed(request, StoreWriteResult(last_state, change.previous, True), removed=True)
-        plan = self.planner.get_plan(request.resource_type, CREATE)
-        self._committer.notify_created(request, plan.hooks, change.stored)
-        if plan.plugins.enforces_quota:
-            await self._committer.charge_quotas(request, change.stored, None)
-        return change.stored
 
     async def admit(self, request: WriteRequest, operation: str, obj: JsonObject, body: ResourceType) -> JsonObject:
         """Run dynamic admission on a body that is not stored, such as a Binding, and return the mutated body.

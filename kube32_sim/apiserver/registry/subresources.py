@@ -18,6 +18,7 @@ from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.meta import check_name
 from kube32_sim.apis.autoscaling import scale
+from kube32_sim.apis.sim.annotations import without_preemption
 from kube32_sim.apiserver.admission.request import CREATE
 from kube32_sim.apiserver.endpoints.apply_configuration import ApplyConfiguration
 from kube32_sim.apiserver.endpoints.bodies import build_body_type
@@ -176,7 +177,8 @@ async def unbind(registry: Registry, request: WriteRequest, pod: JsonObject) -> 
     def transform(current: JsonObject) -> JsonObject:
         if current["metadata"]["resourceVersion"] != pod["metadata"]["resourceVersion"]:
             raise build_conflict_error(request)
-        return {**current, "spec": pod["spec"], "status": pod["status"]}
+        # The pod now waits for another reason than an earlier preemption, so it may preempt others again.
+        return {**without_preemption(current), "spec": pod["spec"], "status": pod["status"]}
 
     result = await registry.update_without_strategy(request, transform)
     return {"kind": resource_type.kind, "apiVersion": resource_type.api_version, **result.get_object()}

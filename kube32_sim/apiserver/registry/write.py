@@ -112,6 +112,7 @@ class Write:
         body: The object of a create or PUT.
         transform: Computes the object of a patch.
         admit: See `Registry.delete`.
+        may_be_from_kubelet: The deletion names one object and no propagation policy, unlike those of kubectl.
         managed: The input's managedFields are already up to date.
         view: The subresource that webhooks and policies see instead of the object.
         is_stale: See `Registry.patch`.
@@ -138,6 +139,7 @@ class Write:
     transform: TransformFunc | None = None
     delete_options: DeleteOptions | None = None
     admit: bool = True
+    may_be_from_kubelet: bool = False
     managed: bool = False
     view: SubresourceView | None = None
     is_stale: Callable[[JsonObject], bool] | None = None

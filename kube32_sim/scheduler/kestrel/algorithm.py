@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from kube32_sim.apis.core.node_state import MEMORY_RESOURCES
 from kube32_sim.kestrel.bindings import get_eviction_sort_key
-from kube32_sim.kestrel.models import NODE, Node, PodSpec, Term
+from kube32_sim.kestrel.models import Node, PodSpec
 from kube32_sim.kestrel.preemption import PreemptionEvaluator
 from kube32_sim.kestrel.specs import TAINT_EFFECTS
 from kube32_sim.options import BASELINE, Firmware
@@ -14,8 +14,7 @@ from kube32_sim.scheduler.cache import PodInfo
 from kube32_sim.scheduler.interface import Decision, Nomination
 from kube32_sim.scheduler.kestrel.model import MODEL
 from kube32_sim.scheduler.kestrel.refusals import list_refusals
-from kube32_sim.scheduler.kestrel.translation.affinity import NAMED_UNIT
-from kube32_sim.scheduler.kestrel.translation.pins import require_held_pins
+from kube32_sim.scheduler.kestrel.translation.pins import require_free_units, require_held_pins
 from kube32_sim.scheduler.policy_algorithm import PolicyAlgorithm
 
 
@@ -48,8 +47,7 @@ class KestrelAlgorithm(PolicyAlgorithm):
         if not spec.preempts or min(self.cache.priorities, default=spec.priority) >= spec.priority:
             return None
         # The filters only count buses, but a pod that names bus 0 gains nothing if the holder of bus 1 is evicted.
-        rivals = (Term((label,), NODE) for label in spec.labels if label[0].startswith(NAMED_UNIT))
-        spec = replace(require_held_pins(spec), anti_terms=(*spec.anti_terms, *rivals))
+        spec = require_free_units(spec)
         if nominated is not None and self._fits_after_termination(spec, nominated):
             return nominated.name, ()  # The earlier victims are still terminating, so evict no others.
         if best := self.select_node(spec):

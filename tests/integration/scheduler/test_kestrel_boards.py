@@ -99,7 +99,7 @@ def test_preemption_evicts_the_holder_of_the_named_bus():
         cluster.advance(11)
         cluster.create(claiming("urgent", {BUS_0: "1"}, **URGENT))
         cluster.advance(11)
-        assert get_phases(cluster) == {"bus-1": "Running", "urgent": "Running"}
+        assert get_phases(cluster) == {"bus-0": "Pending", "bus-1": "Running", "urgent": "Running"}
 
 
 @pytest.mark.parametrize(
@@ -123,7 +123,8 @@ def test_preemption_counts_held_pins(cardputer, running, needed, victims, tmp_pa
     cardputer.create(urgent)
     cardputer.advance(21)
     survivors = dict.fromkeys(running.keys() - victims, "Running")
-    assert get_phases(cardputer) == {**survivors, "urgent": "Running" if victims else "Pending"}
+    waiting = dict.fromkeys(victims, "Pending")
+    assert get_phases(cardputer) == {**survivors, **waiting, "urgent": "Running" if victims else "Pending"}
     assert {item["pod"]: item["node"] for item in predicted} == {f"default/{name}": None for name in victims}
 
 
@@ -192,7 +193,7 @@ def test_newest_pod_is_the_victim_whatever_its_name(claim, gap, restarts, tmp_pa
         result = run_cli("preview", "--server", cluster.url, "-f", write_export(tmp_path / "pods.json", [urgent]))
         cluster.create(urgent)
         cluster.advance(21)
-        assert get_phases(cluster) == {"pump": "Running", "urgent": "Running"}
+        assert get_phases(cluster) == {"led": "Pending", "pump": "Running", "urgent": "Running"}
     assert "evicts 1: default/led" in result.stdout
     assert ("may evict default/pump instead" in result.stderr) == (gap == 0)
 

@@ -77,6 +77,7 @@ async def test_preemption_honors_node_affinity_and_expressions(boards: Engine) -
     pods = (await boards.client.list(PODS)).items
     assert {pod["metadata"]["name"]: pod["spec"]["nodeName"] for pod in pods} == {
         "first": "cardputer-0",
+        "second": "cardputer-0",
         "urgent": "cardputer-1",
     }
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from copy import deepcopy
 
 from kube32_sim.apimachinery.errors import FieldError
 from kube32_sim.apimachinery.strategy import Strategy, WriteContext
@@ -17,6 +18,7 @@ from kube32_sim.apis.core.pod.validation.status import get_pod_status_warnings, 
 from kube32_sim.apis.core.pod.validation.update import validate_ephemeral_update, validate_pod_update, validate_resize
 from kube32_sim.apis.core.pod.validation.warnings import get_app_armor_warnings, get_pod_warnings
 from kube32_sim.apis.core.pod.validation.warnings import get_pod_template_warnings as get_pod_template_warnings
+from kube32_sim.apis.sim.annotations import get_preemption
 
 TERMINAL_PHASES = ("Succeeded", "Failed")
 
@@ -80,11 +82,16 @@ class PodStrategy(Strategy):
     def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         """Discard changes to the spec, owner references and deletion timestamp.
 
-        If the new status omits `qosClass` or an `observedGeneration`, the old value is preserved.
+        If the new status omits `qosClass` or an `observedGeneration`, the old value is preserved. A kubelet's report
+        on a victim of Kestrel that waits for another node is discarded as a whole, because it is about the earlier run.
         """
         reset_non_status_fields(obj, old, "ownerReferences", "deletionTimestamp")
-        status = obj["status"]
         old_status = old.get("status", {})
+        is_report = obj["status"].get("phase") != "Pending" or "containerStatuses" in obj["status"]
+        if is_report and not old["spec"].get("nodeName") and get_preemption(old):
+            context.warn(["the status was ignored, because the pod was preempted and has left its node"])
+            obj["status"] = deepcopy(old_status)
+        status = obj["status"]
         for field in ("qosClass", "observedGeneration"):
             if field in old_status and not status.get(field):
                 status[field] = old_status[field]

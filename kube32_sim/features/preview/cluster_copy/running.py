@@ -341,7 +341,8 @@ class ClusterCopy:
 
     def _get_longest_wait(self) -> float:
         waits = [self._min_ready_seconds + QUIET_PERIOD]
-        if any(self._errors.values()):
+        # The scheduler holds other pods back for a while, even for a victim whose node has no kubelet.
+        if any(self._errors.values()) or self.scheduler.cache.victims:
             waits.append(RETRY_PERIOD)
         waits += (seconds for node, seconds in self._changing_pods.values() if self.scope.has_kubelet(node))
         return max(waits)

@@ -151,16 +151,13 @@ class StandIns:
                 cluster.defer("autoscaler", autoscaler.key, partial(self._touch_autoscaler, autoscaler.key))
 
     def _replace_if_managed(self, pod: JsonObject) -> None:
-        """Recreate a deleted pod if an absent controller would, or if Kestrel would look for a new node for it."""
+        """Recreate a deleted pod if an absent controller would, or if it has none and Kestrel's node has failed."""
         cluster = self._cluster
         owner = get_controller_of(pod)
         if owner is None:
-            is_preempted = pod["metadata"]["uid"] in cluster.experiment.log.preemptors
-            is_displaced = is_preempted or pod["spec"].get("nodeName") in cluster.scope.failed_nodes
+            is_displaced = pod["spec"].get("nodeName") in cluster.scope.failed_nodes
             if not (is_displaced and cluster.requeues_standalone_pods):
                 return
-            if is_preempted:  # Under Kestrel's rules, a victim never preempts.
-                pod = {**pod, "spec": {**pod["spec"], "preemptionPolicy": "Never"}}
         elif cluster.has_absent_controller(pod) and not is_tied_to_node(pod):
             cluster.warnings.add(Kind.OPERATOR_REPLACES_PODS, f"{owner['kind']}/{owner['name']}")
         else:

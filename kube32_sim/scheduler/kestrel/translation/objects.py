@@ -11,6 +11,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.apis.core.pod import REQUIRED
 from kube32_sim.apis.core.pod.requests import compute_effective_pod_requests
+from kube32_sim.apis.sim.annotations import get_preemption
 from kube32_sim.kestrel.filters import REASON_NODE_SELECTOR
 from kube32_sim.kestrel.models import Amounts, Node, NodeRule, PodSpec, Request, Taint, Toleration, build_request
 from kube32_sim.kestrel.specs import TAINT_EFFECTS
@@ -171,7 +172,10 @@ def get_binding_sort_key(pod: JsonObject) -> tuple[str, int, str]:
 
     kube-scheduler compares `status.startTime`. Pods that have not started use their binding or creation time.
     Those times have whole seconds. Within one, the writes give the true order unless a pod has changed since its start.
+    A pod that has been preempted keeps the key that it had on its first node.
     """
+    if preemption := get_preemption(pod):
+        return preemption.started, preemption.revision, format_namespaced_name(pod)
     status = pod.get("status") or {}
     conditions = status.get("conditions") or ()
     bound = (condition.get("lastTransitionTime") for condition in conditions if condition["type"] == "PodScheduled")

@@ -1,7 +1,7 @@
 """Count the pins that pods hold, for preemption.
 
 kube32's filter counts only `esp32.io/gpio`, but a board also deducts the pins that a pod names and those of its buses.
-So nodes and pods have two more amounts after their resources, which only a preempting pod checks:
+So nodes and pods have two more amounts after their resources, which only a preempting pod and a waiting victim check:
 
 - Held pins: all the pins of a pod, out of those that its board reports as free.
 - Requested pins: a pod's `esp32.io/gpio`, out of its node's total. This limits what victims can free on a board whose
@@ -17,7 +17,8 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.apis.kube32.peripherals import GPIO, PERIPHERALS
 from kube32_sim.apis.kube32.pin_annotations import parse_number
-from kube32_sim.kestrel.models import Amounts, PodSpec, ResourceCheck
+from kube32_sim.kestrel.models import NODE, Amounts, PodSpec, ResourceCheck, Term
+from kube32_sim.scheduler.kestrel.translation.affinity import NAMED_UNIT
 from kube32_sim.scheduler.kube32.model import KUBE32, NAMED_BUSES, index_amounts_by_name, list_named_units
 
 PIN_COUNTS = ("held pins", "requested pins")
@@ -58,3 +59,9 @@ def require_held_pins(spec: PodSpec, *, keep_filter: bool = False) -> PodSpec:
     counts = list(enumerate(request.amounts))[-len(PIN_COUNTS) :]
     checks += [ResourceCheck(index, amount, f"Insufficient {GPIO}") for index, amount in counts if amount]
     return replace(spec, request=request._replace(checks=tuple(checks)))
+
+
+def require_free_units(spec: PodSpec, *, keep_filter: bool = False) -> PodSpec:
+    """Return a spec as `require_held_pins` does, which also avoids the pods that name one of its pins or buses."""
+    rivals = (Term((label,), NODE) for label in spec.labels if label[0].startswith(NAMED_UNIT))
+    return replace(require_held_pins(spec, keep_filter=keep_filter), anti_terms=(*spec.anti_terms, *rivals))

@@ -40,14 +40,15 @@ async def test_higher_priority_pod_preempts_lower_priority_pod(harness: Schedule
     (event,) = await harness.events("Preempted")
     assert (event["type"], event["involvedObject"]["name"]) == ("Normal", "old")
     assert event["message"] == f"Preempted by pod {urgent['metadata']['uid']} on node n1"
-    assert [event["count"] for event in await harness.events("FailedScheduling")] == [1]
+    failures = await harness.events("FailedScheduling")
+    assert {event["involvedObject"]["name"]: event["count"] for event in failures} == {"urgent": 1, "old": 1}
     seen = []
     async with harness.client.watch(PODS, "default", resource_version=since) as changes:
         async for change in changes:
             seen.append((change.type, change.object["metadata"]["name"]))
             if change.type == "MODIFIED" and change.object["spec"].get("nodeName") and seen[-1][1] == "urgent":
                 break
-    expected = [("ADDED", "urgent"), ("MODIFIED", "old"), ("DELETED", "old"), ("MODIFIED", "urgent")]
+    expected = [("ADDED", "urgent"), ("MODIFIED", "old"), ("DELETED", "old"), ("ADDED", "old"), ("MODIFIED", "urgent")]
     assert list(dict.fromkeys(seen)) == expected
 
 

@@ -9,6 +9,7 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod import REQUIRED
+from kube32_sim.apis.core.pod.state import is_finished
 from kube32_sim.client import NODES, PODS, PRIORITY_CLASSES
 from kube32_sim.cluster.engine import Engine
 from tests.integration.features.preview.helpers import WEB, preview
@@ -77,12 +78,12 @@ async def check_new_pod(cluster: Engine, manifest: JsonObject) -> None:
     after = await list_by_name(cluster, PODS)
     new = after[name]
     host = new["spec"].get("nodeName")
-    evicted = before.keys() - after.keys()
+    evicted = {key for key, old in before.items() if old["metadata"]["uid"] != after[key]["metadata"]["uid"]}
 
     assert predicted["node"] == host
     assert {victim["pod"].removeprefix("default/") for victim in predicted.get("victims", ())} == evicted
     if host:
-        neighbors = [obj for obj in after.values() if obj["spec"].get("nodeName") == host]
+        neighbors = [obj for obj in after.values() if obj["spec"].get("nodeName") == host and not is_finished(obj)]
         # Only a preemption counts the pins of the new pod's own bus.
         unchecked = Counter({GPIO: 0 if evicted else 2 * count_hardware(new)[I2C]})
         assert count_hardware(*neighbors) - unchecked <= read_hardware(nodes[host], "capacity")
