@@ -12,6 +12,7 @@ from kube32_sim.apimachinery.meta import find_condition, get_conditions, get_nes
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.usage_errors import UsageTypeError, UsageValueError
 from kube32_sim.apis.apiextensions.jsonpath import JSONPath, JSONPathError
+from kube32_sim.apis.sim.annotations import get_preemption
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, STATEFUL_SETS
 from kube32_sim.cluster.python_api.outcomes import may_be_recreated
 
@@ -59,6 +60,8 @@ class _DeleteCondition:
         metadata = obj["metadata"]
         if "deletionTimestamp" not in metadata:
             advice = "; if it is a replacement, pass the old object itself" if may_be_recreated(obj) else ""
+            if preemption := get_preemption(obj):
+                advice = f"; pod {preemption.preemptor} preempted it, but Kestrel keeps a victim that has no controller"
             return f"the object exists and has no deletionTimestamp{advice}"
         finalizers = ", ".join(metadata.get("finalizers") or ())
         text = f"terminating since {metadata['deletionTimestamp']}"

@@ -7,7 +7,8 @@ import re
 from kube32_sim.apimachinery.group_resources import CHECKPOINTS, NODES
 from kube32_sim.apimachinery.meta import get_conditions
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.state import is_finished, list_running_containers
+from kube32_sim.apis.core.pod.state import is_finished, is_terminating, list_running_containers
+from kube32_sim.apis.sim.annotations import get_preemption
 from kube32_sim.client import JOBS, PODS
 from kube32_sim.client.references import Reference
 from kube32_sim.storage.interface import Store
@@ -46,7 +47,9 @@ def find_final_outcome(
 
 
 def may_be_recreated(obj: JsonObject) -> bool:
-    """Return whether an object has an owner that may replace it under the same name."""
+    """Return whether an object has an owner that may replace it under the same name, or Kestrel is requeuing it."""
+    if is_terminating(obj) and get_preemption(obj):
+        return True
     return any(owner["kind"] not in _OWNERS_WITH_NEW_NAMES for owner in obj["metadata"].get("ownerReferences") or ())
 
 

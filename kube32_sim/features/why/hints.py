@@ -7,11 +7,12 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from kube32_sim.apimachinery.group_resources import NODES
-from kube32_sim.apimachinery.meta import get_controller_of, get_nested
+from kube32_sim.apimachinery.meta import get_controller_of, get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import has_simulated_kubelet
 from kube32_sim.apis.core.pod.state import is_finished, is_terminating, list_all_container_statuses
 from kube32_sim.apis.core.taints import compute_tolerated_seconds
+from kube32_sim.apis.sim.annotations import get_preemption
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.features.boards.hints import collect_hints, explain_full_board
 from kube32_sim.features.why.objects import describe_failed_pods, describe_finalizer_remedies
@@ -45,6 +46,7 @@ class PodAdvisor:
         """
         profile = self.options.profile_choice
         yield from describe_finalizer_remedies("Pod", pods)
+        yield from self._explain_waiting_victims(pods)
         remedies = describe_failed_pods(pods, upstream=profile.is_upstream)
         if failed_pull := self.explain_failed_pull(pods):
             # `why` shows only one hint, so this one joins the first remedy instead of displacing it.
@@ -64,6 +66,16 @@ class PodAdvisor:
                 "in kube32, restarts under restartPolicy: OnFailure do not count toward backoffLimit, so they never "
                 "fail a Job; to count each failure, create the Job with restartPolicy: Never"
             )
+
+    def _explain_waiting_victims(self, pods: Sequence[JsonObject]) -> Iterator[str]:
+        """Yield a hint for each pod that Kestrel has preempted, and that has no new node yet."""
+        for pod in pods if self.registry.rules.requeues_victims else ():
+            if not pod["spec"].get("nodeName") and (preemption := get_preemption(pod)):
+                yield (
+                    f"pod {get_name(pod)} was preempted by pod {preemption.preemptor}, and waits for room on a node, "
+                    "including any pins and buses that it names; Kestrel keeps a victim that has no controller, so "
+                    "free some room, add a node, or delete the pod"
+                )
 
     def explain_failed_pull(self, pods: Sequence[JsonObject]) -> str | None:
         """Return a hint if a behavior's pull error has failed a pod on a board, where a Linux node would retry."""

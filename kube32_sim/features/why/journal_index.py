@@ -261,6 +261,7 @@ _PREDICATE_BY_REASON: dict[str, EntryPredicate] = {
     "OwnerGone": _starts_deletion,
     "NamespaceDeleted": _starts_deletion,
     "NodeGone": _starts_deletion,
+    "Requeued": _starts_deletion,
     "Evicted": _is_node_failure,
     "NodeUnreachable": _is_node_failure,
 }

@@ -32,6 +32,8 @@ def describe_priority(algorithm: SchedulingAlgorithm, pod: JsonObject, *, may_na
         obstacle = f"the {algorithm.name} scheduler never preempts; use --profile kestrel"
     elif pod["spec"].get("preemptionPolicy") == "Never":
         obstacle = "its preemptionPolicy is Never"
+    elif info.is_requeued:
+        obstacle = "it was preempted itself, and a victim never preempts"
     elif not outranks_others:
         obstacle = "no pod on a node has a lower priority"
     else:
