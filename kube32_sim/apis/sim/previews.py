@@ -70,7 +70,8 @@ def _build_victim_schema() -> JsonObject:
             "priority": describe_integer("Priority of the pod."),
             "node": describe_string("Node to which the pod would be rescheduled."),
             "phase": describe_string(
-                "Set if the pod gets no new node: Pending if it would fit nowhere, or Deleted if it is not recreated."
+                "Set if the pod gets no new node: Pending if it would fit nowhere, Failed if its next node rejects it "
+                "for good, or Deleted if it is not recreated."
             ),
         },
     )

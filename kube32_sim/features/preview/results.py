@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from heapq import nsmallest
-from typing import NamedTuple
+from typing import Literal, NamedTuple
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.preview.warnings import PreviewWarning
@@ -92,17 +92,12 @@ class WorkloadOutcome:
 
 @dataclass(frozen=True, slots=True)
 class Victim:
-    """A preempted pod (`namespace/name`) and its new node, which is "" if the pod stays pending or is deleted."""
+    """A preempted pod (`namespace/name`) and its new node, or else "" and the `phase` in which it is left."""
 
     pod: str
     priority: int
     node: str = ""
-    deleted: bool = False
-
-    @property
-    def phase(self) -> str:
-        """The state of a victim that has no new node."""
-        return "Deleted" if self.deleted else "Pending"
+    phase: Literal["Pending", "Deleted", "Failed"] = "Pending"
 
 
 class NodeResult(NamedTuple):

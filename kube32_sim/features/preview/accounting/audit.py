@@ -47,12 +47,15 @@ class Audit:
         cluster = self._cluster
         self._report_backends(census)
         # Do not warn about the replacement of a failed or preempted pod, because the answer names the original pod.
-        replacements = set(cluster.experiment.log.replacements.values())
+        log = cluster.experiment.log
+        replacements = set(log.replacements.values())
         for uid, (pod, fate) in census.affected.items():
             key = get_namespaced_name(pod)
             if uid in replacements or key in reported:
                 continue
-            if fate is Fate.LOST:
+            if fate is Fate.LOST and uid in log.preemptors and uid in log.replacements:
+                cluster.warnings.add(Kind.VICTIM_STRANDED, key)
+            elif fate is Fate.LOST:
                 pods = "other pods" if get_controller_of(pod) else "pods without a controller"
                 cluster.warnings.add(Kind.POD_LOST, key, pods=pods)
             elif fate is Fate.MOVED:

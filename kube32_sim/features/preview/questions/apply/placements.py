@@ -8,10 +8,10 @@ from dataclasses import replace
 from itertools import count, islice
 
 from kube32_sim.apimachinery.group_resources import NODES
-from kube32_sim.apimachinery.meta import get_labels, get_namespaced_name, get_nested
+from kube32_sim.apimachinery.meta import get_controller_of, get_labels, get_namespaced_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import pluralize
-from kube32_sim.apis.core.pod.state import is_active
+from kube32_sim.apis.core.pod.state import is_active, is_finished
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.cluster_copy.change_log import (
     SchedulingRecord,
@@ -161,13 +161,16 @@ class PlacementReporter:
         # Follow the chain to the last replacement, because a replacement can be preempted too.
         while uid in log.replacements:
             uid = log.replacements[uid]
-        is_deleted = uid == original or log.created[uid].is_deleted
-        node = "" if is_deleted else log.created[uid].latest.get_field_value("spec.nodeName")
+        result = Victim(get_namespaced_name(victim), victim["spec"].get("priority", 0))
+        if uid == original or log.created[uid].is_deleted:
+            return replace(result, phase="Deleted")
+        node = log.created[uid].latest.get_field_value("spec.nodeName")
         if node and (pod := log.created[uid].latest.get_object())["status"].get("reason"):
             reason = f"{node} rejects the pod: {describe_startup_problem(pod, '')}"
             self._cluster.warnings.add(Kind.POD_NOT_RUNNING, log.created[uid].workload.display_name, reason=reason)
-            node = ""
-        return Victim(get_namespaced_name(victim), victim["spec"].get("priority", 0), node, is_deleted)
+            is_lost = is_finished(pod) and get_controller_of(pod) is None
+            return replace(result, phase="Failed") if is_lost else result
+        return replace(result, node=node)
 
     def _describe_preempted(self, placement: Placement, pod: JsonObject) -> Placement:
         """Update the placement of a new pod that a later one preempted, and let it stand for its replacement."""
@@ -177,7 +180,7 @@ class PlacementReporter:
         message = f"Preempted by {preemptor} on node {placement.node}"
         if victim.node:
             message = f"Successfully assigned {victim.pod} to {victim.node}"
-        elif not victim.deleted:
+        elif victim.phase == "Pending":
             note += ", now pending"
         return replace(
             placement, node=victim.node, score=None, message=message, tied=(), note=note, message_gives_reason=False

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 
 from kube32_sim.apimachinery.meta import get_name
@@ -67,23 +67,39 @@ class PodPlacer:
         for victim in evicted:
             self._cache.forget(victim)
         self._cache.assume(entry, node)
-        for victim in sorted(evicted, key=get_reschedule_sort_key):
-            if selected := self._algorithm.select_node(victim.spec):
-                self._cache.assume(victim, selected[1].name)
+        self._place_victims(evicted)
         victims = tuple(self._record_victim(victim, name) for victim in evicted)
-        filled = sorted({node, *(victim.node for victim in victims if victim.node)})
-        check_pod_limits(map(self._nodes.__getitem__, filled), self._cache, self.warnings)
+        check_pod_limits([self._nodes[node]], self._cache, self.warnings)
         message = f"Successfully assigned {name} to {node}"
         if victims:
             message += f" after evicting {pluralize(len(victims), 'pod')}"
         score = decision.score
         return Placement(pod, node, score, message, tuple(tied) if len(tied) > 1 else (), victims, results)
 
+    def retry_pending(self, *, has_freed_room: bool) -> None:
+        """Try the victims that have no node until no further one fits, as a running scheduler does by itself."""
+        # Unless a pod has left, a victim can only have gained a pod that its affinity requires.
+        waiting = [pod for pod in self._preemptors if pod.node is None and (has_freed_room or pod.spec.affinity_terms)]
+        self._place_victims(waiting)
+        if any(pod.node is not None for pod in waiting):
+            self.retry_pending(has_freed_room=False)
+
+    def _place_victims(self, victims: Iterable[Pod]) -> None:
+        for victim in sorted(victims, key=get_reschedule_sort_key):
+            if selected := self._algorithm.select_node(victim.spec):
+                self._cache.assume(victim, selected[1].name)
+                check_pod_limits([self._nodes[selected[1].name]], self._cache, self.warnings)
+
     def finalize(self, placements: Sequence[Placement]) -> list[Placement]:
-        """Return the placements, updated for the pods that a later pod preempted.
+        """Return the placements, updated for the pods that a later pod preempted, and for the victims that moved since.
 
         `placements` must contain the result of every `place` call, in order.
         """
+        nodes = {self._names[pod]: pod.node.name if pod.node is not None else "" for pod in self._preemptors}
+        placements = [
+            replace(item, victims=tuple(replace(victim, node=nodes[victim.pod]) for victim in item.victims))
+            for item in placements
+        ]
         return [self._finalize(placement, pod) for placement, pod in zip(placements, self._placed, strict=True)]
 
     def _finalize(self, placement: Placement, pod: Pod) -> Placement:
@@ -134,6 +150,7 @@ def place_pods(
     placements = []
     for pod in pods:
         placement = placer.place(pod, details=details)
+        placer.retry_pending(has_freed_room=bool(placement.victims))
         best = limit_results(placement.node_results, placement.node, limit)
         placements.append(replace(placement, node_results=best, omitted=len(placement.node_results) - len(best)))
         progress(1)
