@@ -84,6 +84,7 @@ BENCHMARKS: dict[str, Benchmark] = {
     "idle-nodes": repeated_work.measure_idle_nodes,
     "flapping": repeated_work.measure_flapping,
     "queued-pods": repeated_work.measure_queued_pods,
+    "waiting-victims": repeated_work.measure_waiting_victims,
     "rollouts": repeated_work.measure_rollouts,
     "rollout-after-read": repeated_work.measure_rollout_after_read,
     "profiles": profiles.compare_profiles,

@@ -5,6 +5,7 @@ Each result is the ratio of two CPU times from this process, in which the cluste
 
 from __future__ import annotations
 
+import asyncio
 import itertools
 import time
 from collections.abc import Awaitable, Callable
@@ -203,6 +204,30 @@ async def measure_queued_pods(bench: Bench) -> list[Measurement]:
         pairs = await repeat_pair(bench, partial(time_short_pods, profile, count), (count, 5))
         results.append(compare("queued-pods", "100 pods, queued over five at a time", profile, pairs, 1.5))
     return results
+
+
+async def time_idle_cluster(seconds: int, victims: int) -> float:
+    """Return the CPU seconds for some real time in which Kestrel's victims wait for room, and nothing changes."""
+    async with Engine(profile="kestrel", nodes="linux=5", clock="ticking") as cluster:
+        operations = ClusterOperations(cluster)
+        await operations.apply([build_pod(f"low-{number}", build_template(memory="64Mi")) for number in range(victims)])
+        await cluster.advance("1m")
+        for node in await operations.list("nodes"):
+            urgent = build_pod(node["metadata"]["name"], build_template(memory=node["status"]["allocatable"]["memory"]))
+            urgent["spec"]["priorityClassName"] = "system-cluster-critical"
+            await operations.apply(urgent)
+        await cluster.advance("5m")
+        if len(await operations.list("pods", fields="status.phase=Pending")) != victims:
+            raise RuntimeError("not all victims are waiting")
+        return await time_cpu(asyncio.sleep(seconds))
+
+
+async def measure_waiting_victims(bench: Bench) -> list[Measurement]:
+    """Measure the share of one CPU that an idle cluster uses while 500 victims wait, and while none does."""
+    seconds, victims = (1, 10) if bench.quick else (60, 500)
+    busy, idle = [100 * await time_idle_cluster(seconds, count) / seconds for count in (victims, 0)]
+    title = f"an idle cluster with {victims} waiting victims, kestrel"
+    return [Measurement("waiting-victims", title, busy, "% CPU", 5, note=f"{idle:.2f}% without victims")]
 
 
 async def time_daemonset_update(profile: Profile, nodes: int) -> float:
