@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import pytest
 
+from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.kubelet.state.pod import CRASH_LOOP_BACK_OFF
 from kube32_sim.kubelet.state.rejection import CONTAINER_CREATING, IMAGE_ERROR, RETRY_SECONDS
 from tests.e2e.ui.helpers import watched_node
 from tests.e2e.ui.module_proxy import Modules
 from tests.support.objects import pod
+from tests.support.servers import CLONE
 
 pytestmark = pytest.mark.slow
 
@@ -90,6 +92,16 @@ def test_pod_that_is_starting_counts_as_pending(modules: Modules, reason: str) -
     assert record["tone"] == "waiting"
     assert record["pending"]
     assert record["message"] == f"{reason} on node n"
+
+
+def test_waiting_victim_of_kestrel_counts_as_pending(modules: Modules) -> None:
+    with Cluster(profile="kestrel", clock="virtual", nodes="cardputer=1") as cluster:
+        for example in ("bus-logger.yaml", "bus-alarm.yaml"):
+            cluster.apply(CLONE / "examples" / example)
+            cluster.advance("10s")
+        record = modules("objects.js", "podRecord", cluster.get("pod/logger"))
+    assert record["pending"]
+    assert record["shown"] == "Pending"
 
 
 def test_bound_pod_that_its_board_has_not_seen_yet_counts_as_pending(modules: Modules) -> None:
