@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from dataclasses import replace
 
 from kube32_sim.apis.core.node_state import MEMORY_RESOURCES
@@ -36,6 +37,12 @@ class KestrelAlgorithm(PolicyAlgorithm):
     def find_unsupported_reason(self, pod: PodInfo) -> str:
         return "; ".join(map(str, list_refusals(self.cache, pod.requirements, pod.key)))
 
+    def schedule(self, pod: PodInfo) -> Decision:
+        return super().schedule(_restrict_if_requeued(pod))
+
+    def explain(self, pod: PodInfo, nodes: Collection[Node]) -> dict[str, str]:
+        return super().explain(_restrict_if_requeued(pod), nodes)
+
     def decide(self, spec: PodSpec, nominated: Node | None = None) -> Decision:
         if nominated is not None:
             # The kubelet would reject a preemptor that is bound while a victim still holds pins that it needs.
@@ -65,3 +72,11 @@ class KestrelAlgorithm(PolicyAlgorithm):
                 if pod.spec.priority < spec.priority and key in cache.pods and cache.pods[key].terminating:
                     cache.forget(pod)
             return not self.run_filters(spec, (node,))
+
+
+def _restrict_if_requeued(pod: PodInfo) -> PodInfo:
+    """Return a waiting victim as a pod that never preempts, and that waits for its pins instead of failing."""
+    if not pod.is_requeued:
+        return pod
+    spec = replace(require_free_units(pod.requirements.spec, keep_filter=True), preempts=False)
+    return replace(pod, requirements=replace(pod.requirements, spec=spec))

@@ -6,7 +6,6 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.sim.annotations import get_preemption
 from kube32_sim.kestrel.models import Node
 from kube32_sim.kestrel.policies import KESTREL
 from kube32_sim.scheduler.cache import PodInfo, PodRequirements, ResourceModel
@@ -20,7 +19,7 @@ from kube32_sim.scheduler.kestrel.translation.objects import (
     translate_pod,
     validate_new_pod,
 )
-from kube32_sim.scheduler.kestrel.translation.pins import PIN_COUNTS, require_free_units
+from kube32_sim.scheduler.kestrel.translation.pins import PIN_COUNTS
 from kube32_sim.scheduler.kestrel.translation.resources import (
     RESOURCES,
 )
@@ -44,18 +43,13 @@ def _read_node(obj: JsonObject) -> Node:
 
 
 def _read_pod(pod: JsonObject, previous: PodInfo | None) -> PodRequirements:
-    is_requeued = not pod["spec"].get("nodeName") and get_preemption(pod) is not None
-    if previous is not None and not is_requeued and _can_reuse_requirements(previous, pod):
+    if previous is not None and _can_reuse_requirements(previous, pod):
         old = previous.requirements
         labels = build_pod_labels(pod)
         return old if old.spec.labels == labels else replace(old, spec=replace(old.spec, labels=labels))
     result = translate_pod(pod)
-    spec = result.spec
-    if is_requeued:
-        # A victim never preempts. It has run before, so it waits for its pins instead of failing on a board.
-        spec = replace(require_free_units(spec, keep_filter=True), preempts=False)
     return KestrelRequirements(
-        spec,
+        result.spec,
         usage=result.usage,
         problems=validate_new_pod(pod, result),
         linux_problems=result.linux_problems,
@@ -68,14 +62,13 @@ def _read_pod(pod: JsonObject, previous: PodInfo | None) -> PodRequirements:
 def _can_reuse_requirements(previous: PodInfo, pod: JsonObject) -> bool:
     """Return whether the requirements computed for an earlier revision of a pod are still valid.
 
-    They are not if the pod's usage was unknown, the pod was a waiting victim or has left its node, or its status
-    affects its requests, as during a resize.
+    They are not if the pod's usage was unknown, the pod has left its node, or its status affects its requests, as
+    during a resize.
     """
     status = pod.get("status") or {}
     containers = (*(status.get("containerStatuses") or ()), *(status.get("initContainerStatuses") or ()))
     return not (
         previous.requirements.uncountable_field
-        or previous.is_requeued
         or previous.node not in ("", pod["spec"].get("nodeName"))
         or status.get("nodeAllocatableResourceClaimStatuses")
         or any(container.get("resources") or container.get("allocatedResources") for container in containers)

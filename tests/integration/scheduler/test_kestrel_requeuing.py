@@ -318,6 +318,15 @@ def test_victim_waits_for_its_hardware_instead_of_failing(open_cluster, firmware
     assert get_places(cluster) == {"old": "cardputer-0"}
 
 
+def test_victim_that_lacks_pins_can_be_explained(open_cluster, run_cli) -> None:
+    cluster = open_cluster(nodes="cardputer=1")
+    start(cluster, build_board_pod("old", BUS_0), build_board_pod("urgent", {"esp32.io/gpio": "11"}, 1000))
+    assert [node["reason"] for node in explain(cluster, "Pod", "old")["nodes"]] == ["Insufficient esp32.io/gpio"]
+    result = run_cli("preview", "--server", cluster.url, "--explain", "default/old")
+    assert result.exit_code == 1
+    assert "Insufficient esp32.io/gpio" in result.stdout
+
+
 def test_victim_avoids_a_board_on_which_another_pod_names_its_pin(open_cluster) -> None:
     cluster = open_cluster(nodes="cardputer=2")
     pin = {"esp32.io/gpio-2": "1"}
