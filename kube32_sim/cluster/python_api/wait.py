@@ -37,6 +37,7 @@ from kube32_sim.features.pacing.waits import WaitPacer
 from kube32_sim.features.why.diagnosis import PodDiagnoser, describe_label_values
 from kube32_sim.features.why.hints import PodAdvisor
 from kube32_sim.features.why.objects import describe_missing_controller, list_dependents, list_pods
+from kube32_sim.features.why.unknown_nodes import describe_missing_ready_report
 from kube32_sim.kubelet.runtime import unsimulated
 from kube32_sim.kubelet.runtime.explain import (
     list_local_output,
@@ -315,6 +316,8 @@ class ConditionWaiter:
                 yield f"{hint}; {failed_pull}" if failed_pull else hint
             for obj in waiting:
                 yield from describe_missing_controller(engine.registry, resource_type.group_resource, obj)
+                if self._target.resource == NODES:
+                    yield from describe_missing_ready_report(obj, forecast, upstream=self._is_upstream)
         if forecast:
             nodes = [node.get_object() for node in map(self._find_node, waiting) if node]
             yield from forecast.explain_failures(nodes or forecast.list_nodes_of(pods))

@@ -8,11 +8,10 @@ from kube32_sim.apimachinery.group_resources import NODES, PODS
 from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_controller_of, get_event_time, get_name
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.command_names import get_kubectl_command
-from kube32_sim.apimachinery.util.terminal import format_noun_and_names, pluralize
+from kube32_sim.apimachinery.util.terminal import pluralize
 from kube32_sim.apis.core.node_state import get_node_type_name, has_simulated_kubelet, reports_free_resources
-from kube32_sim.apis.core.pod.state import is_finished, is_terminating
+from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apis.kube32 import modules
-from kube32_sim.apis.printers.helpers import get_condition_status
 from kube32_sim.apis.sim.annotations import FAULT, parse_fault
 from kube32_sim.apis.unreconciled_kinds import get_creation_warnings
 from kube32_sim.apiserver.registry.registry import Registry
@@ -116,29 +115,6 @@ def describe_missing_controller(registry: Registry, resource: GroupResource, obj
     return get_creation_warnings(resource, obj, config.controllers) if config.unreconciled_warnings else ()
 
 
-def describe_missing_heartbeat(node: JsonObject) -> list[str]:
-    """Return a hint if a board stays Unknown although it renews its Lease, which has removed its taints."""
-    taints = (node.get("spec") or {}).get("taints") or ()
-    is_tainted = any(taint.get("key") == "node.kubernetes.io/unreachable" for taint in taints)
-    if is_tainted or not _is_unreachable(node) or not reports_free_resources(node):
-        return []
-    return ["renewing the Lease does not make a node Ready again; its kubelet must also report Ready=True"]
-
-
-def describe_unreachable_pods(store: Store, pods: Iterable[JsonObject]) -> list[str]:
-    """Return a line for each unreachable node that has unfinished pods. In kube32, such pods still count as ready."""
-    names_by_node: dict[str, list[str]] = {}
-    for pod in pods:
-        if not is_finished(pod):
-            names_by_node.setdefault(pod["spec"].get("nodeName", ""), []).append(get_name(pod))
-    lines = []
-    for node, names in names_by_node.items():
-        stored = store.get(NODES, node)
-        if stored is not None and _is_unreachable(stored.get_object()):
-            lines.append(f"{format_noun_and_names('pod', names)}: the status is stale, because {node} is unreachable")
-    return lines[:MAX_PROBLEMS]
-
-
 def describe_failed_pods(pods: Iterable[JsonObject], *, upstream: bool) -> list[str]:
     """Return the remedy for the failed pods that nothing replaces, such as those that their kubelet has rejected.
 
@@ -206,10 +182,6 @@ def describe_events(events: Sequence[JsonObject]) -> list[str]:
     warnings.sort(key=get_event_time)
     lines = (join_details(f"Event {event.get('reason', '')}", event.get("message")) for event in warnings)
     return list(dict.fromkeys(lines))[-MAX_PROBLEMS:]
-
-
-def _is_unreachable(node: JsonObject) -> bool:
-    return get_condition_status(get_conditions(node), "Ready") == "Unknown"
 
 
 def _is_simulated_board(node: JsonObject) -> bool:

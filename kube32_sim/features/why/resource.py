@@ -46,6 +46,7 @@ from kube32_sim.features.why.journal_index import RESOURCE_BY_KIND, JournalIndex
 from kube32_sim.features.why.priority import describe_priority
 from kube32_sim.features.why.reported_status import describe_node_mistakes
 from kube32_sim.features.why.shortages import describe_shortages
+from kube32_sim.features.why.unknown_nodes import describe_missing_ready_report, describe_unreachable_pods
 from kube32_sim.features.why.upcoming import Forecast
 from kube32_sim.kubelet.runtime.explain import explain_containers
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
@@ -296,7 +297,7 @@ class ExplanationResource:
         store = self._registry.store
         may_list_nodes = self._may_list(user, "nodes")
         if kind == "Node":
-            yield from objects.describe_missing_heartbeat(obj)
+            yield from describe_missing_ready_report(obj, self._forecast, upstream=self._is_upstream)
         # The finalizers of the pods are more pressing, because their owner may only be waiting for them.
         if not any(map(describe_finalizer_wait, pods)):
             yield from objects.describe_finalizer_remedies(kind, [obj])
@@ -356,7 +357,7 @@ class ExplanationResource:
 
     def _add_node_findings(self, status: JsonObject, pods: Sequence[JsonObject]) -> None:
         """Add what the nodes reveal about some pods. The user must be allowed to list nodes."""
-        status["problems"] += objects.describe_unreachable_pods(self._registry.store, pods)
+        status["problems"] += describe_unreachable_pods(self._registry.store, pods, self._forecast)
         status["problems"] += describe_memory_needs(pods, self._firmware)
 
     def _explain_pod(self, request: WriteRequest, target: ObjectRef) -> JsonObject:

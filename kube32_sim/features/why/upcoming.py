@@ -101,6 +101,12 @@ class Forecast:
         names = sorted({pod["spec"].get("nodeName", "") for pod in pods})
         return [stored.get_object() for name in names if (stored := self._store.get(NODES, name))]
 
+    def has_fresh_lease(self, node: JsonObject) -> bool:
+        """Return whether the node controller has seen a Lease of the node, and does not count it as expired."""
+        if self._monitor is None or not self._monitor.has_had_lease(get_name(node)):
+            return False
+        return self._now < self._monitor.get_expiry(node) or self._external_kubelets.is_alive(node)
+
     def explain_failures(self, nodes: Iterable[JsonObject]) -> list[str]:
         """Return hints for the first nodes that have failed because their external kubelets sent no heartbeat."""
         failed = (node for node in nodes if not is_self_reported(node) and self._get_expiry(node) <= self._now)

@@ -10,6 +10,7 @@ from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, LEASES, NODES, PODS, SERVICES, STATEFUL_SETS, Resource
+from kube32_sim.features.why.unknown_nodes import describe_missing_ready_report
 from kube32_sim.testing import Kube32
 from tests.support.explanations import explain
 from tests.support.handles import BlockingClient
@@ -262,6 +263,53 @@ def test_board_that_only_renews_its_lease_is_told_to_report_ready(fleet: Kube32)
     second_outage = explain(fleet, "Node", "desk")["causes"][-1]
     assert second_outage["reason"] == "Tainted"
     assert "because" not in second_outage
+
+
+def renew_lease_after_an_outage(cluster: Kube32) -> None:
+    """Let a script's node that is no board fail while it has a pod, and then renew only its Lease."""
+    client = BlockingClient(cluster)
+    conditions = [{"type": "Ready", "status": "True"}]
+    client.create(NODES, "", {"metadata": {"name": "desk"}, "status": {"conditions": conditions}})
+    spec = {"leaseDurationSeconds": 15, "renewTime": "2026-01-01T00:00:00.000000Z"}
+    client.create(LEASES, "kube-node-lease", {"metadata": {"name": "desk"}, "spec": spec})
+    client.create(PODS, "default", pod("p", spec={"nodeName": "desk"}))
+    cluster.advance(60)
+    client.patch(LEASES, "kube-node-lease", "desk", {"spec": {"renewTime": "2026-01-01T00:01:00.000000Z"}})
+    cluster.advance(1)
+
+
+@only_kube32
+def test_any_node_of_a_script_is_told_to_report_ready_while_its_lease_is_fresh(fleet: Kube32) -> None:
+    renew_lease_after_an_outage(fleet)
+    assert "must also report Ready=True" in explain(fleet, "Node", "desk")["hints"][0]
+    fleet.advance(15)
+    assert "Ready=True" not in str(explain(fleet, "Node", "desk"))
+
+
+@only_kube32
+def test_wait_for_a_node_asks_for_a_ready_report_while_its_lease_is_fresh(fleet: Kube32) -> None:
+    renew_lease_after_an_outage(fleet)
+    with pytest.raises(TimeoutError, match=r"hint: .* must also report Ready=True"):
+        fleet.wait_for("node/desk", "condition=Ready", timeout="5s")
+    with pytest.raises(TimeoutError, match="hint: node desk failed because its Lease was not renewed") as raised:
+        fleet.wait_for("node/desk", "condition=Ready", timeout="15s")
+    assert "Ready=True" not in str(raised.value)
+
+
+@only_kube32
+def test_server_that_is_not_the_leader_tells_a_fresh_lease_by_the_taints(fleet: Kube32) -> None:
+    renew_lease_after_an_outage(fleet)
+    assert describe_missing_ready_report(fleet.get("node/desk"), forecast=None, upstream=False) != []
+    fleet.advance(15)
+    assert describe_missing_ready_report(fleet.get("node/desk"), forecast=None, upstream=False) == []
+
+
+def test_node_is_unreachable_only_while_its_lease_is_expired(fleet: Kube32) -> None:
+    renew_lease_after_an_outage(fleet)
+    assert "desk is unreachable" not in str(explain(fleet, "Node", "desk"))
+    assert "desk is unreachable" not in str(explain(fleet, "Pod", "p"))
+    fleet.advance(60)
+    assert "pod p: the status is stale, because desk is unreachable" in explain(fleet, "Pod", "p")["problems"]
 
 
 def test_failed_job_is_explained_even_after_its_deletion(fleet: Kube32) -> None:

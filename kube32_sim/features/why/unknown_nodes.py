@@ -1,0 +1,63 @@
+"""Explain a node whose Ready condition is Unknown: it is either unreachable, or renews only its Lease."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+from kube32_sim.apimachinery.group_resources import NODES
+from kube32_sim.apimachinery.meta import get_conditions, get_name
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.terminal import format_noun_and_names
+from kube32_sim.apis.core.node_state import has_simulated_kubelet
+from kube32_sim.apis.core.pod.state import is_finished
+from kube32_sim.apis.core.taints import UNREACHABLE
+from kube32_sim.apis.printers.helpers import get_condition_status
+from kube32_sim.features.why.objects import MAX_PROBLEMS
+from kube32_sim.storage.interface import Store
+
+if TYPE_CHECKING:
+    from kube32_sim.features.why.upcoming import Forecast
+
+
+def describe_missing_ready_report(node: JsonObject, forecast: Forecast | None, *, upstream: bool) -> list[str]:
+    """Return a hint if a script's node stays Unknown although its Lease is fresh again.
+
+    `upstream` says whether Kubernetes's controllers run. Only kube32's need the hint, because they remove the node's
+    taints and record a NodeReady Event, so that the node seems to have recovered.
+    """
+    if upstream or has_simulated_kubelet(node) or not _is_unknown(node) or not _has_fresh_lease(node, forecast):
+        return []
+    return [
+        f"renewing the Lease does not make node {get_name(node)} Ready again; its kubelet must also report Ready=True "
+        "in the Node's status"
+    ]
+
+
+def describe_unreachable_pods(store: Store, pods: Iterable[JsonObject], forecast: Forecast | None) -> list[str]:
+    """Return a line for each unreachable node that has unfinished pods. In kube32, such pods still count as ready."""
+    names_by_node: dict[str, list[str]] = {}
+    for pod in pods:
+        if not is_finished(pod):
+            names_by_node.setdefault(pod["spec"].get("nodeName", ""), []).append(get_name(pod))
+    lines = []
+    for node, names in names_by_node.items():
+        stored = store.get(NODES, node)
+        if stored is not None and _is_unreachable(stored.get_object(), forecast):
+            lines.append(f"{format_noun_and_names('pod', names)}: the status is stale, because {node} is unreachable")
+    return lines[:MAX_PROBLEMS]
+
+
+def _is_unknown(node: JsonObject) -> bool:
+    return get_condition_status(get_conditions(node), "Ready") == "Unknown"
+
+
+def _is_unreachable(node: JsonObject, forecast: Forecast | None) -> bool:
+    return _is_unknown(node) and not _has_fresh_lease(node, forecast)
+
+
+def _has_fresh_lease(node: JsonObject, forecast: Forecast | None) -> bool:
+    if forecast is not None:
+        return forecast.has_fresh_lease(node)
+    # Of several servers, only the leader times the Leases. The others go by the taint that it sets.
+    return all(taint.get("key") != UNREACHABLE for taint in (node.get("spec") or {}).get("taints") or ())
