@@ -45,8 +45,13 @@ def _format_kubectl_lines(kubeconfig: Path) -> list[str]:
     return [f"kubectl: {get_kubectl_command()}{option} get nodes", f"     or: {with_variable}"]
 
 
-def format_banner(options: ServeOptions, node_types: list[str], url: str, port: int, kubeconfig: Path) -> list[str]:
-    """Return the lines of the banner. Scripts wait for the first line, so its format must not change."""
+def format_banner(
+    options: ServeOptions, node_types: list[str], url: str, port: int, kubeconfig: Path, *, can_nodes_fail: bool = True
+) -> list[str]:
+    """Return the lines of the banner. Scripts wait for the first line, so its format must not change.
+
+    `can_nodes_fail` says whether the node lifecycle controller runs.
+    """
     scheme = url.partition("://")[0]
     lines = [
         f"kube32-sim is serving on {url}",
@@ -57,17 +62,44 @@ def format_banner(options: ServeOptions, node_types: list[str], url: str, port: 
         lines.append(_format_remote_access_hint(options, scheme, port))
     firmware = "" if get_firmware(options.firmware) is BASELINE else f"; firmware {options.firmware}"
     lines.append(_format_profile(options, node_types) + firmware)
-    lease = options.heartbeat.lease_seconds
-    timeout = options.not_ready_timeout
-    if not options.profile_choice.is_upstream and node_types and timeout is not None and math.ceil(timeout) != lease:
-        lines.append(
-            f"Simulated nodes ignore --not-ready-timeout, because their Lease of {lease}s takes precedence. "
-            "To change that, set --node-lease-duration-seconds."
-        )
+    has_timeout_option = options.not_ready_timeout is not None or options.eviction_timeout is not None
+    if has_timeout_option and can_nodes_fail:
+        lines += _format_failure_timeline(options, has_simulated_nodes=bool(node_types))
     if options.clock_mode != "real":
         command = f"{get_sim_command()} clock advance 10s{_format_kubeconfig_option(kubeconfig)}"
         lines.append(f"The clock is {options.clock_mode}. To advance it, run:  {command}")
     return lines
+
+
+def _format_failure_timeline(options: ServeOptions, *, has_simulated_nodes: bool) -> list[str]:
+    """Say when a failed node becomes NotReady, is tainted and loses its pods, and what else decides those times."""
+    timeout, _ = options.node_timeouts
+    lease = options.heartbeat.lease_seconds
+    is_timed_by_lease = not options.profile_choice.is_upstream
+    not_ready = lease if is_timed_by_lease and has_simulated_nodes else timeout
+    tainted = not_ready + options.taint_delay
+    toleration = options.default_toleration_seconds
+    lines = [
+        f"Failure: a node without heartbeats is NotReady after {_format_seconds(not_ready)}, "
+        f"and tainted NoExecute after {_format_seconds(tainted)}.",
+        f"         Pods with the default toleration are evicted after {_format_seconds(tainted + toleration)}, "
+        f"because --default-toleration-seconds adds {toleration}s.",
+    ]
+    if is_timed_by_lease:
+        lines.append(
+            f"         A script's own leaseDurationSeconds replaces the first {_format_seconds(not_ready)}, "
+            "and overrides --not-ready-timeout."
+        )
+    if options.not_ready_timeout is not None and math.ceil(not_ready) != math.ceil(timeout):
+        lines.append(
+            f"         Simulated nodes ignore --not-ready-timeout, because their Lease lasts {lease}s. "
+            "To change that, set --node-lease-duration-seconds."
+        )
+    return lines
+
+
+def _format_seconds(seconds: float) -> str:
+    return f"{seconds:.3f}".rstrip("0").rstrip(".") + "s"
 
 
 def _format_profile(options: ServeOptions, node_types: list[str]) -> str:

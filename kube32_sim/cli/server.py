@@ -44,6 +44,11 @@ async def serve(options: ServeOptions) -> None:
                 )
             node_types = list_simulated_types(cluster.options, cluster.store, cluster.profile.load_node_types())
             await asyncio.to_thread(drain_stderr)  # Whoever sees the ready line must also see the startup's warnings.
-            banner = "\n".join(format_banner(cluster.options, node_types, cluster.url, cluster.port, path))
+            can_nodes_fail = "node-lifecycle" in cluster.profile.controllers
+            banner = "\n".join(
+                format_banner(
+                    cluster.options, node_types, cluster.url, cluster.port, path, can_nodes_fail=can_nodes_fail
+                )
+            )
             print(f"{banner}\n", end="", file=write_in_background(sys.stdout), flush=True)
         await asyncio.get_running_loop().create_future()

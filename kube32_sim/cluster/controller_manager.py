@@ -89,10 +89,10 @@ def build_node_timeouts(
     external: ExternalHeartbeats | None,
     get_api_outage_time: Callable[[], float],
 ) -> NodeTimeouts:
-    not_ready, eviction = options.node_timeouts
+    not_ready, _ = options.node_timeouts
     return NodeTimeouts(
         not_ready=not_ready,
-        eviction=max(0.0, eviction - not_ready),  # --eviction-timeout includes the not-ready timeout.
+        eviction=options.taint_delay,
         interval=options.lease_check_interval,
         find_local_lease=find_local_lease,
         external=external,

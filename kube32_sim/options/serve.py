@@ -512,6 +512,12 @@ class ServeOptions(OptionSet):
         return not_ready, eviction
 
     @property
+    def taint_delay(self) -> float:
+        """The seconds from when a node becomes NotReady until it is tainted NoExecute."""
+        not_ready, eviction = self.node_timeouts
+        return max(0.0, eviction - not_ready)  # --eviction-timeout includes the not-ready timeout.
+
+    @property
     def authorization_modes(self) -> tuple[str, ...]:
         return parse_authorization_modes(self.authorization_mode)
 

@@ -57,7 +57,48 @@ def test_banner_offers_kubectl_for_a_server_with_tokens() -> None:
 
 def test_banner_says_when_a_lease_option_overrides_the_not_ready_timeout() -> None:
     assert "ignore --not-ready-timeout" in banner_lines(not_ready_timeout="3s", lease_interval="1s")[-2]
-    assert banner_lines(not_ready_timeout="3s") == banner_lines()
+    assert "ignore --not-ready-timeout" not in "".join(banner_lines(not_ready_timeout="3s"))
+
+
+def test_banner_states_the_timeline_of_the_two_timeouts() -> None:
+    assert banner_lines(not_ready_timeout="2s", eviction_timeout="5s")[4:-1] == [
+        "Failure: a node without heartbeats is NotReady after 2s, and tainted NoExecute after 5s.",
+        "         Pods with the default toleration are evicted after 305s, "
+        "because --default-toleration-seconds adds 300s.",
+        "         A script's own leaseDurationSeconds replaces the first 2s, and overrides --not-ready-timeout.",
+    ]
+
+
+@pytest.mark.parametrize(
+    ("options", "not_ready", "tainted", "evicted"),
+    [
+        ({"not_ready_timeout": "2s"}, "2s", "30s", "330s"),
+        ({"eviction_timeout": "5s"}, "15s", "15s", "315s"),
+        ({"eviction_timeout": "20s", "default_toleration_seconds": 0}, "15s", "20s", "20s"),
+        ({"not_ready_timeout": "2500ms"}, "3s", "30.5s", "330.5s"),
+        ({"not_ready_timeout": "2500ms", "nodes": 0}, "2.5s", "30s", "330s"),
+        ({"not_ready_timeout": "2s", "node_lease_duration_seconds": 40}, "40s", "68s", "368s"),
+        ({"not_ready_timeout": "2s", "profile": "kubernetes"}, "2s", "2s", "302s"),
+        ({"eviction_timeout": "60s", "profile": "kubernetes"}, "50s", "60s", "360s"),
+    ],
+)
+def test_timeline_follows_the_other_options(
+    options: dict[str, Any], not_ready: str, tainted: str, evicted: str
+) -> None:
+    lines = banner_lines(**options)
+    assert f"NotReady after {not_ready}, and tainted NoExecute after {tainted}." in lines[4]
+    assert f"evicted after {evicted}," in lines[5]
+
+
+def test_banner_has_no_timeline_if_nodes_cannot_fail() -> None:
+    options = ServeOptions(not_ready_timeout="2s")
+    lines = banner.format_banner(options, [], "http://127.0.0.1:1", 1, KUBECONFIG, can_nodes_fail=False)
+    assert "NotReady" not in "".join(lines)
+
+
+def test_timeline_of_kubernetes_controllers_does_not_depend_on_a_lease() -> None:
+    lines = banner_lines(profile="kubernetes", not_ready_timeout="20s", node_lease_duration_seconds=10)
+    assert "lease" not in "".join(lines).lower()
 
 
 def test_loopback_banner_shows_url_kubeconfig_and_ui() -> None:
