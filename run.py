@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Run kube32-sim or its tests from a clone. Requires only Python 3.11 or newer.
+"""Run kube32-sim or its tests from a clone. Requires only Python 3.11 or newer, with pip or uv.
 
     python3 run.py COMMAND [OPTION]...        Run a kube32-sim command (listed below)
     python3 run.py kubectl [ARGUMENT]...      Run kubectl on the cluster of `serve`; download it if there is none
@@ -177,6 +177,7 @@ def ensure_dependencies(group: str) -> None:
         has_runtime = is_installed("runtime", wanted)
         if must_compile_orjson() and not has_runtime:
             require_orjson_compilers()
+        installer = create_installer()  # This exits if there is neither pip nor uv, so it must precede the deletion.
         if not has_runtime and can_use_venv("runtime"):
             log(
                 f"rebuilding {VENV}, because another Python made it, and the tests are to run on this one "
@@ -185,7 +186,6 @@ def ensure_dependencies(group: str) -> None:
         if read_stamp("dev"):
             group = "dev"  # Keep the test tools when rebuilding the environment.
         log(f"installing {group} dependencies into {VENV} (first run only)")
-        installer = create_installer()
         packages = Path(VENV, "packages.txt")  # The environment itself may also have half-installed test tools.
         if has_runtime:
             # Leave the installed packages alone, because a server may be running from them.

@@ -8,8 +8,6 @@ only the standard library.
 from __future__ import annotations
 
 import ast
-import hashlib
-import html
 import math
 import os
 import re
@@ -38,6 +36,7 @@ _SECTIONS = ("global", "install", ":env:")
 """The sections that `pip install` reads. A later one overrides an earlier one."""
 _DESTINATIONS = ("target", "prefix", "root")
 """Settings with which pip would install outside of the environment. No option or variable can switch them off."""
+_INSTALL_PIP = "install pip (on Debian: apt install python3-pip)"
 _PIP_OVERRIDES = {
     "PIP_REQUIRE_VIRTUALENV": "0",
     "PIP_USER": "0",
@@ -53,9 +52,12 @@ class Installer:
     """The programs that install into one environment, which needs no pip of its own.
 
     Args:
-        venv: The environment's directory. It also keeps the programs that have to be downloaded.
+        venv: The environment's directory. It also keeps uv, if that has to be downloaded.
         python: The environment's interpreter.
-        locked: The entry of each package in a lock file, by name. It must include uv and pip.
+        locked: The entry of each package in a lock file, by name. It must include uv.
+
+    Raises:
+        SystemExit: This Python has no pip, and uv is not on `PATH`.
     """
 
     def __init__(self, venv: Path, python: str, locked: Mapping[str, str]) -> None:
@@ -63,6 +65,9 @@ class Installer:
         self._python = python
         self._locked = locked
         self._has_uv_failed = False
+        self._pip = find_pip()
+        if self._pip is None and shutil.which("uv") is None:
+            sys.exit(f"run.py: this Python has no pip; {_INSTALL_PIP} or uv, and run this command again")
 
     def install_locked(self, entries: Iterable[str]) -> None:
         """Install entries of a lock file, or exit with an explanation."""
@@ -94,8 +99,11 @@ class Installer:
                 if not missing:
                     return
                 problem = f"uv did not install {min(missing)}"
+            if self._pip is None:
+                sys.exit(f"run.py: {problem}; fix that, or {_INSTALL_PIP}, and run this command again")
             log(f"using pip, which is slower, because {problem}")
             self._has_uv_failed = True
+        assert self._pip is not None
         if destination := self._find_pip_destination():
             sys.exit(
                 f"run.py: pip's setting {destination} would install outside of {self._venv}; unset it, or install uv"
@@ -139,7 +147,7 @@ class Installer:
         """Return the path of the locked uv, after downloading it if needed. Return None if that fails."""
         directory = self._venv / "uv"
         if not directory.exists():
-            if self._find_pip_destination():
+            if self._pip is None or self._find_pip_destination():
                 return None
             log("downloading uv")
             partial = self._venv / "uv.partial"  # An interrupted download must not be taken for a complete one.
@@ -165,19 +173,10 @@ class Installer:
         return ["--require-hashes", "--requirement", str(path)]
 
     @cached_property
-    def _own_pip(self) -> list[str] | None:
-        return find_pip()
-
-    @cached_property
-    def _pip(self) -> list[str]:
-        """The command that runs pip. If this Python has none, it is downloaded."""
-        return self._own_pip or [sys.executable, str(fetch_pip(self._locked["pip"], self._venv) / "pip")]
-
-    @cached_property
     def _pip_listing(self) -> str:
         """The output of `pip config list`. A Python without pip has only the settings in the variables."""
-        if self._own_pip:
-            return _run([*self._own_pip, "config", "list"], os.environ | _PIP_OVERRIDES).stdout
+        if self._pip:
+            return _run([*self._pip, "config", "list"], os.environ | _PIP_OVERRIDES).stdout
         variables = (item for item in os.environ.items() if item[0].startswith("PIP_"))
         return "\n".join(f":env:.{name[4:].lower().replace('_', '-')}={value!r}" for name, value in variables)
 
@@ -192,39 +191,6 @@ def find_pip() -> list[str] | None:
     bundled = sysconfig.get_config_var("WHEEL_PKG_DIR") or Path(sysconfig.get_path("stdlib"), "ensurepip", "_bundled")
     wheel = next(Path(bundled).glob("pip-*.whl"), None)
     return None if wheel is None else [sys.executable, str(wheel / "pip")]
-
-
-def fetch_pip(entry: str, directory: Path) -> Path:
-    """Download the wheel that a lock file's entry for pip names, and return its path. It runs without installation."""
-    from http.client import HTTPException
-    from urllib import request
-    from urllib.parse import unquote, urljoin, urlsplit
-
-    version = entry.split()[0].removeprefix("pip==")
-    name = f"pip-{version}-py3-none-any.whl"
-    index = urlsplit(os.environ.get("PIP_INDEX_URL", "https://pypi.org/simple"))
-    # urllib would take a user and a password for part of the host's name, and print them in its error.
-    host = index.netloc.rpartition("@")[2]
-    passwords = request.HTTPPasswordMgrWithDefaultRealm()
-    if index.username:
-        passwords.add_password(None, f"{index.scheme}://{host}", unquote(index.username), unquote(index.password or ""))
-    urlopen = request.build_opener(request.HTTPBasicAuthHandler(passwords)).open
-    try:
-        with urlopen(f"{index.scheme}://{host}{index.path.rstrip('/')}/pip/", timeout=60) as response:
-            link = re.search(rf'href="([^"]*{re.escape(name)}[^"]*)"', response.read().decode())
-        if link is None:
-            raise ValueError(f"the index has no {name}")
-        with urlopen(urljoin(response.url, html.unescape(link[1])), timeout=60) as response:
-            content = response.read()
-    except (OSError, ValueError, HTTPException) as error:
-        sys.exit(
-            f"run.py: this Python has no pip, and downloading it failed: {error}. Check the network connection, or "
-            "install pip (on Debian: apt install python3-pip)."
-        )
-    if f"--hash=sha256:{hashlib.sha256(content).hexdigest()}" not in entry:
-        sys.exit(f"run.py: the downloaded {name} does not have the locked hash")
-    (directory / name).write_bytes(content)
-    return directory / name
 
 
 def parse_pip_settings(listing: str) -> dict[str, str]:

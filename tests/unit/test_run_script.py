@@ -57,6 +57,7 @@ def installed(clone: Path, monkeypatch: pytest.MonkeyPatch) -> list[str]:
         steps.append(" and ".join(step for step, name in SAMPLE_PACKAGES.items() if name in names))
 
     monkeypatch.setattr(run, "create_venv", create_venv)
+    monkeypatch.setattr("tools.installer.find_pip", lambda: ["pip"])
     monkeypatch.setattr(Installer, "install_locked", install_locked)
     monkeypatch.setattr(Installer, "install_editable", lambda self, project: steps.append("project"))
     monkeypatch.setattr(Installer, "list_installed", lambda self: ["aiohttp"])
@@ -144,6 +145,48 @@ def test_outdated_venv_of_another_python_is_rebuilt(clone: Path, installed: list
     (clone / "kube32_sim/version.py").write_text('VERSION = "99.0.0"')
     run.ensure_dependencies("runtime")
     assert installed.count("new") == 2
+
+
+def test_python_of_a_foreign_venv_is_not_run(clone: Path) -> None:
+    python = Path(run.PYTHON)
+    python.parent.mkdir(parents=True)
+    python.write_text(f"#!/bin/sh\n: > {shlex.quote(str(clone / 'has-run'))}\n")
+    python.chmod(0o755)
+    with pytest.raises(SystemExit, match=r"is not an environment that run\.py made"):
+        run.ensure_dependencies("runtime")
+    assert not (clone / "has-run").exists()
+
+
+def remove_pip_and_uv(clone: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("tools.installer.find_pip", lambda: None)
+    monkeypatch.setenv("PATH", str(clone))
+
+
+def test_python_without_pip_or_uv_gets_one_line_and_succeeds_once_uv_is_installed(
+    clone: Path, installed: list[str], monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    remove_pip_and_uv(clone, monkeypatch)
+    with pytest.raises(SystemExit) as raised:
+        run.ensure_dependencies("runtime")
+    assert raised.value.code == (
+        "run.py: this Python has no pip; install pip (on Debian: apt install python3-pip) or uv, "
+        "and run this command again"
+    )
+    assert capsys.readouterr().err == ""
+
+    write_programs(clone, {"uv": 0})
+    run.ensure_dependencies("runtime")
+    assert installed == ["new", "runtime", "project"]
+
+
+def test_python_without_pip_or_uv_keeps_the_venv_that_it_cannot_rebuild(
+    clone: Path, installed: list[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    install_with_other_python(clone, "runtime")
+    remove_pip_and_uv(clone, monkeypatch)
+    with pytest.raises(SystemExit, match="this Python has no pip"):
+        run.ensure_dependencies("dev")
+    assert installed.count("new") == 1
 
 
 def test_installer_finds_the_packages_of_another_python(clone: Path) -> None:

@@ -21,7 +21,7 @@ from uv import find_uv_bin
 from tests.support.certificates import certificates_for
 from tests.support.ports import reserve_port
 from tools import installer
-from tools.installer import Installer, fetch_pip
+from tools.installer import Installer
 
 REAL_UV = f'#!/bin/sh\nexec {shlex.quote(find_uv_bin())} "$@"\n'
 
@@ -259,16 +259,11 @@ def test_python_without_pip_takes_the_index_from_the_variable(
     assert machine.find_installer() == "uv"
 
 
-def test_downloaded_pip_must_have_the_locked_hash(
-    machine: Machine, index: Index, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setenv("PIP_INDEX_URL", f"http://user:secret@{index.address}/simple")
-    index.publish("pip", "pip/__main__.py", "print('locked')")
-    wheel = fetch_pip(index.locked["pip"], machine.venv)
-    assert subprocess.check_output([sys.executable, wheel / "pip"], text=True) == "locked\n"
-    index.wheels["pip"] = build_wheel("pip", "pip/__main__.py", "print('changed')")
-    with pytest.raises(SystemExit, match="does not have the locked hash"):
-        fetch_pip(index.locked["pip"], machine.venv)
+def test_python_without_pip_says_why_uv_failed(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(installer, "find_pip", lambda: None)
+    machine.put_uv_on_path("#!/bin/sh\nexit 3\n")
+    with pytest.raises(SystemExit, match=r"^run\.py: uv failed: exit status 3; fix that, or install pip "):
+        machine.install()
 
 
 def test_pip_in_the_current_directory_is_not_run(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
