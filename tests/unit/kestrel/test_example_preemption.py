@@ -140,6 +140,13 @@ def test_preemption_fails_if_removal_order_breaks_affinity():
     assert placed(node("n"), pod("f", 8), pod("db", app="db"), near) == ["n", "n", UNSCHEDULABLE]
 
 
+def test_preemption_may_remove_one_of_two_pods_that_satisfy_affinity():
+    # `new-db` is removed first, but `old-db` still satisfies the term when `f` has made room.
+    setup = [node("n"), pod("old-db", app="db"), pod("f", 8), pod("new-db", app="db")]
+    near = pod("needs", 8, priority=1, near=[term("node", app="db")])
+    assert log(*setup, near)[3:] == ["evict f n for needs", "bind needs n", "pending f"]
+
+
 def test_removed_pods_do_not_block_first_replica_exception():
     # With x removed, no pod matches the term, so the exception applies.
     alone = pod("new", 10, app="x", priority=1, near=[term("node", app="x")])
