@@ -65,17 +65,17 @@ export class Panels {
     const nodes = [...this.state.nodes.values()];
     const ready = nodes.filter((node) => node.ready === "True").length;
     const pods = [...this.state.pods.values()].filter((pod) => pod.tone !== "done");
-    const running = pods.filter((pod) => pod.tone === "good").length;
+    const readyPods = pods.filter((pod) => pod.tone === "good").length;
     const [boards, failing] = [`${ready} of ${nodes.length}`, pods.filter((pod) => pod.tone === "bad").length];
     const anyUnreachable = pods.some((pod) => pod.tone === "unknown");
     const [nodesSynced, podsSynced] = ["nodes", "pods"].map((name) => this.state.synced.has(name));
     total("boards", nodesSynced, boards, ready < nodes.length, ready < nodes.length ? "unready" : "all");
-    total("pods", podsSynced, `${running} of ${pods.length}`, anyUnreachable, running < pods.length ? "unready-pods" : "running-pods");
+    total("pods", podsSynced, `${readyPods} of ${pods.length}`, anyUnreachable, readyPods < pods.length ? "unready-pods" : "running-pods");
     total("waiting", podsSynced, String(this.state.waiting.size), this.state.waiting.size > 0, "pending-pods");
     total("failing", podsSynced, String(failing), failing > 0, "failing-pods");
     setText($("node-types"), describeNodeTypes(nodes));
     if (!nodesSynced || !podsSynced) return;
-    this.announce(`${boards} nodes ready, ${running} of ${pods.length} pods running, ${this.state.waiting.size} pending`);
+    this.announce(`${boards} nodes ready, ${readyPods} of ${pods.length} pods ready, ${this.state.waiting.size} pending`);
   }
 
   /** Announce the latest summary to screen readers, at most once per interval. */
