@@ -227,7 +227,7 @@ async def measure_waiting_victims(bench: Bench) -> list[Measurement]:
     seconds, victims = (1, 10) if bench.quick else (60, 500)
     busy, idle = [100 * await time_idle_cluster(seconds, count) / seconds for count in (victims, 0)]
     title = f"an idle cluster with {victims} waiting victims, kestrel"
-    return [Measurement("waiting-victims", title, busy, "% CPU", 5, note=f"{idle:.2f}% without victims")]
+    return [Measurement("waiting-victims", title, busy, "% CPU", None, note=f"{idle:.2f}% without victims")]
 
 
 async def time_daemonset_update(profile: Profile, nodes: int) -> float:
