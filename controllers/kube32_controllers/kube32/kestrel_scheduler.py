@@ -14,18 +14,20 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from kube32_controllers.common.preemption import plan_nomination, plan_preemptions
+from kube32_controllers.common.scheduler import build_unschedulable_actions
 from kube32_controllers.kube32.scheduler import BoardScheduler
-from kube32_sim.apimachinery.clock.timestamps import parse_time
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, parse_time
 from kube32_sim.apimachinery.meta import get_controller_of, get_namespaced_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.annotations import PREEMPTED, Preemption, without_preemption
+from kube32_sim.client import PODS
 from kube32_sim.client.runtime.controller import Action, Lister, ReconcileResult
 from kube32_sim.scheduler.cache import PodInfo
 from kube32_sim.scheduler.interface import Decision, SchedulingAlgorithm
 
-# Other pods wait this many seconds for a victim to stop. That covers the default grace period, but keeps a victim on a
-# silent node from blocking the queue.
-MAX_WAIT_FOR_VICTIM = 40.0
+# No pod waits longer for victims, and no victim is waited for longer. These seconds cover the default grace period, but
+# keep a series of preemptions, or a victim on a silent node, from blocking the queue.
+MAX_WAIT_FOR_VICTIMS = 40.0
 VICTIMS_GO_FIRST = "waiting until the pods that are being preempted have been placed again"
 
 
@@ -35,6 +37,7 @@ class KestrelScheduler(BoardScheduler):
     def __init__(self, algorithm: SchedulingAlgorithm, interval: float = 1.0) -> None:
         super().__init__(algorithm, interval)
         self._chosen_victims: dict[str, tuple[str, ...]] = {}  # by the key of a new pod, until a pass evicts them
+        self._held_until: dict[str, float] = {}  # Unix times, by the UID of a pod that waits for victims
         self._pass_began_with_victims = False
 
     def bind_on_create(self, pod: JsonObject, now: str) -> None:
@@ -43,60 +46,75 @@ class KestrelScheduler(BoardScheduler):
         super().bind_on_create(pod, now)
 
     def _schedule_new_pod(self, pod: JsonObject, info: PodInfo, now: str) -> Decision:
-        """Decide as usual, but leave a new pod pending if it would take the room of a victim."""
+        """Decide as usual, but keep a new pod out of the room that a victim will need."""
+        self._chosen_victims = {key: keys for key, keys in self._chosen_victims.items() if self._is_about_to_evict(key)}
         decision = self.algorithm.schedule(info)
         if decision.victims:
             self._chosen_victims[get_namespaced_name(pod)] = decision.victims
-        may_compete = self._chosen_victims or self.cache.victims
-        if decision.node and may_compete and self._needs_room_of_victims(info, decision.node, parse_time(now)):
-            return Decision(None, VICTIMS_GO_FIRST)
+        elif decision.node and (victims := self._list_unplaced_victims(parse_time(now))):
+            return self._schedule_after(victims, info)
         return decision
 
-    def _needs_room_of_victims(self, info: PodInfo, node_name: str, now: float) -> bool:
-        """Return whether a pod would no longer fit on a node once the victims that fit there have moved to it."""
+    def _schedule_after(self, victims: list[PodInfo], info: PodInfo) -> Decision:
+        """Of the nodes that fit a pod now, select the one that will be best once the victims have moved."""
         cache = self.cache
-        nodes = [cache.table.nodes[node_name]]
+        spec = info.requirements.spec
+        rejected = self.algorithm.run_filters(spec, cache.table.nodes.values())
         with cache.transaction():
-            for victim in self._list_unplaced_victims(now):
-                # A victim's anti-affinity may select the victim itself, on the node that it is leaving.
-                if (leaving := cache.get_assigned_pod(victim.key)) and victim.node != node_name:
+            for victim in victims:
+                if leaving := cache.get_assigned_pod(victim.key):
                     cache.forget(leaving)
-                if not self.algorithm.run_filters(victim.requirements.spec, nodes):
-                    cache.assume(cache.new_pod(victim.requirements.spec), node_name)
-            return bool(self.algorithm.run_filters(info.requirements.spec, nodes))
+            for victim in victims:
+                if best := self.algorithm.select_node(victim.requirements.spec):
+                    cache.assume(cache.new_pod(victim.requirements.spec), best[1].name)
+            nodes = [node for node in cache.table.nodes.values() if node.name not in rejected]
+            scores, _ = self.algorithm.evaluate(spec, nodes)
+        if not scores:
+            return Decision(None, VICTIMS_GO_FIRST)
+        return Decision(min(scores, key=lambda name: (-scores[name], name)))
 
     def _list_unplaced_victims(self, now: float) -> list[PodInfo]:
-        """Return the victims without a controller that are about to be evicted, are stopping, or await their turn."""
-        cache = self.cache
-        self._chosen_victims = {
-            key: victims for key, victims in self._chosen_victims.items() if self._is_untried(cache.waiting.get(key))
-        }
-        chosen = (cache.pods.get(key) for victims in self._chosen_victims.values() for key in victims)
-        unplaced = [pod for pod in chosen if pod is not None and pod.node and not pod.has_controller]
-        for victim in cache.victims.values():
-            assert victim.preemption is not None
-            is_stopping = victim.terminating and now < victim.preemption.time + MAX_WAIT_FOR_VICTIM
-            if is_stopping or self._is_untried(victim):
-                unplaced.append(victim)
-        return unplaced
+        """Return the victims without a controller that are about to be evicted, are stopping, or await their turn.
 
-    def _is_untried(self, info: PodInfo | None) -> bool:
-        return info is not None and info.pending and info.attempt_key not in self._attempt_counts
+        They are in the order in which they will be tried.
+        """
+        unplaced = {}
+        for preemptor in filter(self._is_about_to_evict, self._chosen_victims):
+            chosen = filter(None, map(self.cache.pods.get, self._chosen_victims[preemptor]))
+            unplaced |= {victim.key: victim for victim in chosen if victim.node and not victim.has_controller}
+        for key, victim in self.cache.victims.items():
+            assert victim.preemption is not None
+            if victim.pending or now < victim.preemption.time + MAX_WAIT_FOR_VICTIMS:
+                unplaced[key] = victim
+        return sorted(unplaced.values(), key=lambda victim: (-victim.requirements.spec.priority, victim.seq))
+
+    def _is_about_to_evict(self, key: str) -> bool:
+        """Return whether a pod that was nominated at its creation still waits for its first pass."""
+        info = self.cache.waiting.get(key)
+        return info is not None and info.attempt_key not in self._attempt_counts
 
     def sweep(self, lister: Lister, now: float) -> Iterator[str | None]:
         self._pass_began_with_victims = bool(self._list_unplaced_victims(now))
+        if not self._pass_began_with_victims:
+            self._held_until.clear()
         return super().sweep(lister, now)
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
-        if (info := self.cache.waiting.get(key)) is not None:
-            if self._must_wait_for_victims(info, now):
-                self._last_sweep_position = -1  # The next pass must try the pods in order, even if nothing changes.
-                return ReconcileResult(requeue_at=now + self._interval)
-            # The pod has had its turn now, so it holds up no other pod even if its binding is rejected.
-            self._attempt_counts.setdefault(info.attempt_key, 0)
-        return super().reconcile(key, lister, now)
+        info = self.cache.waiting.get(key)
+        if info is None or not self._is_behind_victims(info, now):
+            return super().reconcile(key, lister, now)
+        if now >= self._held_until.setdefault(info.uid, now + MAX_WAIT_FOR_VICTIMS):
+            return super().reconcile(key, lister, now)
+        self._last_sweep_position = -1  # The next pass must try the pods in order, even if nothing changes.
+        actions: tuple[Action, ...] = ()
+        # A requeued victim gets no message, because it would then count as tried.
+        has_outdated_message = info.message not in ("", VICTIMS_GO_FIRST) and self.algorithm.schedule(info).node
+        if has_outdated_message and (pod := lister.get(PODS, *key.split("/"))):
+            actions = build_unschedulable_actions(pod, VICTIMS_GO_FIRST, format_rfc3339(now))
+        return ReconcileResult(actions, now + self._interval)
 
-    def _must_wait_for_victims(self, info: PodInfo, now: float) -> bool:
+    def _is_behind_victims(self, info: PodInfo, now: float) -> bool:
+        """Return whether the turn of a pending pod comes only after that of a victim which has not been tried yet."""
         if info.nominated:
             return False
         victims = self._list_unplaced_victims(now)

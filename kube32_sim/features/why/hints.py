@@ -69,8 +69,10 @@ class PodAdvisor:
 
     def _explain_waiting_victims(self, pods: Sequence[JsonObject]) -> Iterator[str]:
         """Yield a hint for each pod that Kestrel has preempted, and that has no new node yet."""
-        for pod in pods if self.registry.rules.requeues_victims else ():
-            if not pod["spec"].get("nodeName") and (preemption := get_preemption(pod)):
+        if self.scheduler is None or not self.scheduler.cache.model.requeues_victims:
+            return
+        for pod in filter(self.scheduler.handles, pods):
+            if preemption := get_preemption(pod):
                 yield (
                     f"pod {get_name(pod)} was preempted by pod {preemption.preemptor}, and waits for room on a node, "
                     "including any pins and buses that it names; Kestrel keeps a victim that has no controller, so "

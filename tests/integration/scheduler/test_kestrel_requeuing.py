@@ -230,6 +230,79 @@ def test_new_pod_that_leaves_room_for_the_victim_is_bound_at_once(preempting: Ku
     assert preempting.create(build_pod("small", "1"))["spec"]["nodeName"] == "linux-1"
 
 
+def test_new_pods_take_the_nodes_that_the_victim_will_not_need(open_cluster) -> None:
+    cluster = open_cluster(nodes="linux=4")
+    start(cluster, build_pod("old", "3", fields=SLOW_TO_STOP), build_pod("urgent", "3", 1000, on="linux-0"))
+    nodes = [cluster.create(build_pod(name, "2"))["spec"].get("nodeName") for name in ("first", "second")]
+    assert nodes == ["linux-2", "linux-3"]
+
+
+def test_new_pod_leaves_room_for_a_victim_that_avoids_its_own_kind(cluster: Kube32) -> None:
+    """While the victim is stopping, its anti-affinity seems to rule out its whole zone."""
+    for node in ("linux-0", "linux-1"):
+        cluster.patch(f"node/{node}", {"metadata": {"labels": {ZONE: "a"}}})
+    start(cluster, build_pod("old", "3", fields=SLOW_TO_STOP, **affinity_spec(ZONE, app="old")))
+    start(cluster, build_pod("urgent", "3", 1000, on="linux-0"), build_pod("late", "2"))
+    cluster.advance("10s")
+    assert get_places(cluster) == {"late": "Pending", "old": "linux-1", "urgent": "linux-0"}
+
+
+def test_older_victim_gets_the_room_although_it_stops_last(cluster: Kube32) -> None:
+    start(cluster, build_pod("filler", "2", 1000, on="linux-1"))
+    # The newer pod is created first, but is bound later.
+    start(cluster, build_pod("newer", "2", nodeSelector={"open": "yes"}), build_pod("older", "2", fields=SLOW_TO_STOP))
+    for node in ("linux-0", "linux-1"):
+        cluster.patch(f"node/{node}", {"metadata": {"labels": {"open": "yes"}}})
+    cluster.advance("11s")
+    assert get_places(cluster) == {"filler": "linux-1", "newer": "linux-0", "older": "linux-0"}
+    start(cluster, build_pod("urgent", "4", 1000, on="linux-0"))
+    cluster.advance("20s")
+    assert get_places(cluster) == {"filler": "linux-1", "newer": "Pending", "older": "linux-1", "urgent": "linux-0"}
+
+
+def test_waiting_pods_keep_their_order_after_the_victim(cluster: Kube32) -> None:
+    """Both waiting pods need the victim on linux-1, where only one of them fits beside it."""
+    near_victim = affinity_spec(HOSTNAME, "podAffinity", app="old")
+    important = build_pod("z-important", "2", on="linux-1", **near_victim)
+    important["spec"]["priorityClassName"] = "polite"
+    start(cluster, build_pod("old", "2", 10), build_pod("a-minor", "2", on="linux-1", **near_victim), important)
+    start(cluster, build_pod("urgent", "3", 100, on="linux-0"))
+    assert get_places(cluster) == {
+        "a-minor": "Pending",
+        "old": "linux-1",
+        "urgent": "linux-0",
+        "z-important": "linux-1",
+    }
+
+
+def test_held_pods_are_released_by_priority(cluster: Kube32) -> None:
+    """The victim finds no node, so nothing changes between its turn and theirs."""
+    important = build_pod("z-important", "3", nodeSelector={"open": "yes"})
+    important["spec"]["priorityClassName"] = "polite"
+    start(cluster, build_pod("a-minor", "3", nodeSelector={"open": "yes"}), important)
+    start(cluster, build_pod("old", "3", on="linux-0", fields=SLOW_TO_STOP))
+    start(cluster, build_pod("urgent", "3", 100, on="linux-0"))
+    cluster.delete("pod/urgent")
+    cluster.patch("node/linux-0", {"spec": {"unschedulable": True}})
+    cluster.patch("node/linux-1", {"metadata": {"labels": {"open": "yes"}}})
+    cluster.advance("20s")
+    assert get_places(cluster) == {"a-minor": "Pending", "old": "Pending", "z-important": "linux-1"}
+
+
+def test_series_of_preemptions_holds_a_waiting_pod_back_only_for_a_while(open_cluster) -> None:
+    cluster = open_cluster(nodes="linux=5")
+    start(cluster, *(build_pod(f"old-{node}", "3", on=f"linux-{node}", fields=SLOW_TO_STOP) for node in range(4)))
+    start(cluster, build_pod("waiting", "3", nodeSelector={"open": "yes"}))
+    cluster.patch("node/linux-4", {"metadata": {"labels": {"open": "yes"}}})
+    for node in range(3):
+        cluster.create(build_pod(f"urgent-{node}", "3", 100, on=f"linux-{node}"))
+        cluster.advance("12s")
+    assert scheduling_message(cluster.get("pod/waiting")).startswith("waiting until the pods that are being preempted")
+    start(cluster, build_pod("urgent-3", "3", 100, on="linux-3"))
+    assert get_places(cluster)["old-3"] == "Terminating"
+    assert get_places(cluster)["waiting"] == "linux-4"
+
+
 def test_victim_on_a_silent_node_holds_other_pods_back_only_for_a_while(preempting: Kube32) -> None:
     preempting.fault("linux-0", "partitioned")
     preempting.create(build_pod("late", "2"))
@@ -359,6 +432,38 @@ def test_victim_that_a_user_deletes_stays_deleted(preempting: Kube32, seconds: i
     assert get_places(preempting) == {"urgent": "linux-0"}
 
 
+def test_update_of_a_stopping_victim_does_not_lose_it(preempting: Kube32) -> None:
+    preempting.patch("pod/old", {"metadata": {"annotations": None}})
+    preempting.advance("1m")
+    assert get_places(preempting) == {"old": "linux-1", "urgent": "linux-0"}
+
+
+def test_update_from_an_old_copy_does_not_undo_a_deletion(open_cluster) -> None:
+    cluster = open_cluster(profile="kubernetes", scheduler_profile="kestrel")
+    start(cluster, build_pod("old", "3", fields=SLOW_TO_STOP), build_pod("urgent", "3", 1000, on="linux-0"))
+    annotations = cluster.get("pod/old")["metadata"]["annotations"]
+    cluster.delete("pod/old")
+    cluster.patch("pod/old", {"metadata": {"annotations": annotations}})
+    cluster.advance("1m")
+    assert get_places(cluster) == {"urgent": "linux-0"}
+
+
+def test_moved_victim_that_has_got_a_controller_is_deleted_by_its_next_preemption(preempting: Kube32) -> None:
+    preempting.advance("30s")
+    owner = preempting.create(objects.config_map_manifest())["metadata"]
+    reference = {
+        "apiVersion": "v1",
+        "kind": "ConfigMap",
+        "name": owner["name"],
+        "uid": owner["uid"],
+        "controller": True,
+    }
+    preempting.patch("pod/old", {"metadata": {"ownerReferences": [reference]}})
+    start(preempting, build_pod("next", "3", 1000, on="linux-1"))
+    preempting.advance("20s")
+    assert get_places(preempting) == {"next": "linux-1", "urgent": "linux-0"}
+
+
 def test_dry_run_of_a_deletion_changes_nothing(preempting: Kube32) -> None:
     with closing(Http(preempting.url)) as http:
         http("DELETE", f"{OLD}?dryRun=All")
@@ -462,6 +567,17 @@ def test_late_report_of_a_script_does_not_change_a_waiting_victim(script, path: 
     cluster, http = script
     http("DELETE", f"{OLD}?gracePeriodSeconds=0")
     http("PATCH", path, {"status": {"phase": phase}})
+    assert get_places(cluster)["old"] == "Pending"
+
+
+def test_late_report_that_names_the_earlier_uid_does_not_change_a_moved_victim(script) -> None:
+    cluster, http = script
+    uid = http("DELETE", f"{OLD}?gracePeriodSeconds=0")["metadata"]["uid"]
+    cluster.create(machine("bench"))
+    cluster.patch("node/bench", {"spec": {"taints": None}})
+    cluster.advance("2s")
+    http.request("PATCH", f"{OLD}/status", {"metadata": {"uid": uid}, "status": {"phase": "Failed"}})
+    assert cluster.get("pod/old")["spec"]["nodeName"] == "bench"
     assert get_places(cluster)["old"] == "Pending"
 
 

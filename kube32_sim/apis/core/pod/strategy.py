@@ -6,19 +6,21 @@ from collections.abc import Sequence
 from copy import deepcopy
 
 from kube32_sim.apimachinery.errors import FieldError
+from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.base_strategies import reset_non_status_fields
 from kube32_sim.apis.core.pod.defaults import set_pod_defaults
 from kube32_sim.apis.core.pod.prepare import apply_app_armor_annotations, merge_label_keys
 from kube32_sim.apis.core.pod.resources import compute_qos_class
+from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apis.core.pod.validation.spec import validate_pod
 from kube32_sim.apis.core.pod.validation.spec import validate_pod_template as validate_pod_template
 from kube32_sim.apis.core.pod.validation.status import get_pod_status_warnings, validate_pod_status
 from kube32_sim.apis.core.pod.validation.update import validate_ephemeral_update, validate_pod_update, validate_resize
 from kube32_sim.apis.core.pod.validation.warnings import get_app_armor_warnings, get_pod_warnings
 from kube32_sim.apis.core.pod.validation.warnings import get_pod_template_warnings as get_pod_template_warnings
-from kube32_sim.apis.sim.annotations import get_preemption
+from kube32_sim.apis.sim.annotations import PREEMPTED, get_preemption, without_preemption
 
 TERMINAL_PHASES = ("Succeeded", "Failed")
 
@@ -75,6 +77,11 @@ class PodStrategy(Strategy):
         elif context.subresource == "resize":
             obj["spec"] = _build_resized_spec(obj, old)
             obj["metadata"] = _preserve_metadata(obj, old)
+        if is_terminating(old):
+            # The deletions decide whether a victim of Kestrel returns, and not a client's old copy of the pod.
+            obj["metadata"] = without_preemption(obj)["metadata"]
+            if record := get_annotations(old).get(PREEMPTED):
+                obj["metadata"]["annotations"] = {**get_annotations(obj), PREEMPTED: record}
         generation = old["metadata"].get("generation", 1)
         changed = obj["spec"] != old["spec"]
         obj["metadata"]["generation"] = generation + 1 if changed else generation
