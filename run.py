@@ -95,11 +95,12 @@ def download_kubectl() -> str:
     from tools.conda_forge import KUBECTL, LIBRARIES  # Needs Python 3.11, but no installed packages.
 
     if not KUBECTL.stamp.exists():
+        installer = create_installer()  # Without pip and uv, its error is the whole answer, so it precedes the `try`.
         log("kubectl is not on PATH; downloading it (first run only)")
         try:
             ensure_dependencies("runtime")
             with hold_install_lock():
-                create_installer().install_locked(entry for name, entry in read_lock_file("dev") if name in LIBRARIES)
+                installer.install_locked(entry for name, entry in read_lock_file("dev") if name in LIBRARIES)
         except SystemExit as error:
             print(error, file=sys.stderr)
         else:

@@ -87,8 +87,7 @@ def _format_failure_timeline(options: ServeOptions, *, has_simulated_nodes: bool
     ]
     if is_timed_by_lease:
         lines.append(
-            f"         A script's own leaseDurationSeconds replaces the first {_format_seconds(not_ready)}, "
-            "and overrides --not-ready-timeout."
+            "         A script's own leaseDurationSeconds overrides --not-ready-timeout, and shifts all three times."
         )
     if options.not_ready_timeout is not None and math.ceil(not_ready) != math.ceil(timeout):
         lines.append(

@@ -65,7 +65,7 @@ def test_banner_states_the_timeline_of_the_two_timeouts() -> None:
         "Failure: a node without heartbeats is NotReady after 2s, and tainted NoExecute after 5s.",
         "         Pods with the default toleration are evicted after 305s, "
         "because --default-toleration-seconds adds 300s.",
-        "         A script's own leaseDurationSeconds replaces the first 2s, and overrides --not-ready-timeout.",
+        "         A script's own leaseDurationSeconds overrides --not-ready-timeout, and shifts all three times.",
     ]
 
 
