@@ -250,6 +250,10 @@ class SchedulerCache:
         if self._undo is not None:
             self._undo.append(partial(undo, *args))
 
+    def take_sequence_number(self) -> int:
+        """Return a number that is above the arrival of every cached pod, and below that of every later one."""
+        return next(self._sequence)
+
     def new_pod(self, spec: PodSpec) -> Pod:
         """Create a hypothetical, unbound pod for `assume` or for a preemption search."""
         seq = next(self._sequence)

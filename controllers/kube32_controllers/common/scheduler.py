@@ -7,9 +7,10 @@ from __future__ import annotations
 
 from abc import abstractmethod
 from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field
 
 from kube32_controllers.common.util.pod_conditions import with_condition
-from kube32_sim.apimachinery.meta import get_namespaced_name
+from kube32_sim.apimachinery.meta import get_controller_of, get_namespaced_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, Placement
 from kube32_sim.apimachinery.util.metrics import SchedulingMetrics
@@ -17,6 +18,7 @@ from kube32_sim.client import NODES, PODS, Resource
 from kube32_sim.client.runtime.controller import (
     Action,
     Create,
+    Delete,
     Emit,
     Lister,
     Patch,
@@ -37,6 +39,7 @@ MAX_BACKOFF = 10.0
 RETRIES_PER_SECOND = 100  # limit across all unschedulable pods while nothing changes
 MAX_FAILURES_PER_PASS = 500  # reporting an unschedulable pod costs two writes
 HOLD_INTERVAL = 10.0  # seconds until a pod that is held back is looked at again
+PREEMPTION_BACKOFF = 1.0  # seconds until a pod may preempt a victim's replacement; kube-scheduler's initial back-off
 BATCH_SIZE = 64  # pods to evaluate before yielding to the event loop
 
 Attempt = tuple[str, int | None]  # (pod UID, generation)
@@ -124,6 +127,23 @@ def get_retry_period(tries: int, waiting: int, interval: float) -> float:
     return max(period, waiting / RETRIES_PER_SECOND)
 
 
+@dataclass(slots=True)
+class PreemptionHistory:
+    """The preemptions of one pending pod. A *round* is one decision to evict pods for it.
+
+    Attributes:
+        first_rounds: The cache's sequence number at the first round, by the UID of a victim's controller and its node.
+        has_victim_returned: A victim's replacement has been in the pod's way, on the node that the victim had to leave.
+        repeats: The number of rounds that have evicted such a replacement.
+        time: The Unix time of the last round.
+    """
+
+    first_rounds: dict[tuple[str, str], int] = field(default_factory=dict)
+    has_victim_returned: bool = False
+    repeats: int = 0
+    time: float = 0.0
+
+
 class Scheduler(SweepingController):
     """The queue of pending pods. Each subclass binds them, in `_try_pending_pod`.
 
@@ -132,6 +152,7 @@ class Scheduler(SweepingController):
     Attributes:
         on_attempt: Called before each decision about a pod. Previews record the reasons with it.
         is_held_back: If set, the pending pods for which it is true are not tried yet.
+        preemptions: The history of each pending pod that has preempted others, by its UID.
     """
 
     watches: tuple[Resource, ...] = (PODS, NODES)
@@ -145,6 +166,7 @@ class Scheduler(SweepingController):
         self.metrics = SchedulingMetrics()
         self.on_attempt: Callable[[JsonObject, PodInfo], None] = lambda pod, info: None
         self.is_held_back: Callable[[JsonObject], bool] | None = None
+        self.preemptions: dict[str, PreemptionHistory] = {}
         self._interval = interval
         self._attempt_counts: dict[Attempt, int] = {}
         self._last_sweep_position = -1
@@ -181,6 +203,16 @@ class Scheduler(SweepingController):
         reasons = self.algorithm.explain(info, [nodes[only]] if only in nodes else nodes.values())
         return dict(sorted(reasons.items()))
 
+    def explain_repeated_preemption(self, pod: JsonObject) -> str | None:
+        """Return why a nominated pod may never be bound, or None if no replacement of its victims has returned."""
+        history = self.preemptions.get(pod["metadata"]["uid"])
+        if history is None or not history.has_victim_returned or not get_nested(pod, "status.nominatedNodeName"):
+            return None
+        return (
+            f"pod {get_namespaced_name(pod)} may never get its node, because the replacements of its victims keep "
+            "returning, and it has to preempt them again"
+        )
+
     def handle_heartbeat(self, event: Event) -> bool:
         """Return whether a scheduling pass is needed: pods are pending and the cache has changed."""
         return bool(self.cache.waiting) and self.cache.position != self._last_sweep_position
@@ -198,6 +230,7 @@ class Scheduler(SweepingController):
         # Forget the pods that have been bound, deleted or changed.
         for attempt in self._attempt_counts.keys() - (pod.attempt_key for pod in waiting):
             del self._attempt_counts[attempt]
+        self.preemptions = {pod.uid: self.preemptions[pod.uid] for pod in waiting if pod.uid in self.preemptions}
         unchanged = self.cache.position == self._last_sweep_position
         self._last_sweep_position = self.cache.position
         rejected = []
@@ -244,7 +277,34 @@ class Scheduler(SweepingController):
         if self.is_held_back is not None and self.is_held_back(pod):
             return ReconcileResult(requeue_at=now + HOLD_INTERVAL)
         self.on_attempt(pod, info)
-        return self._try_pending_pod(pod, info, lister, now)
+        return self._pace_preemption(info, self._try_pending_pod(pod, info, lister, now), lister, now)
+
+    def _pace_preemption(self, info: PodInfo, result: ReconcileResult, lister: Lister, now: float) -> ReconcileResult:
+        """Return an attempt's result, or only a retry if it would evict a victim's replacement too soon.
+
+        A replacement can be bound before the preemptor, for example if only the preemptor's anti-affinity keeps them
+        apart. Kubernetes then preempts one replacement after another. So does the simulator, but a virtual clock would
+        stop if those rounds took no time.
+        """
+        victims = [lister.get(PODS, item.namespace, item.name) for item in result.actions if isinstance(item, Delete)]
+        if not victims:
+            return result
+        history = self.preemptions.setdefault(info.uid, PreemptionHistory())
+        is_repeat = False
+        for victim in filter(None, victims):
+            if owner := get_controller_of(victim):
+                cached = self.cache.pods[get_namespaced_name(victim)]
+                first = history.first_rounds.setdefault((owner["uid"], cached.node), self.cache.take_sequence_number())
+                # A pod that existed at the first round is no replacement. It may have to go as well, because another
+                # preemptor has taken the room.
+                _, _, arrival = cached.order
+                is_repeat |= arrival > first
+        history.has_victim_returned |= is_repeat
+        if is_repeat and now < history.time + PREEMPTION_BACKOFF:
+            return ReconcileResult(requeue_at=history.time + PREEMPTION_BACKOFF)
+        history.repeats += is_repeat
+        history.time = now
+        return result
 
     @abstractmethod
     def _try_pending_pod(self, pod: JsonObject, info: PodInfo, lister: Lister, now: float) -> ReconcileResult:

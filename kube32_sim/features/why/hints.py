@@ -47,6 +47,8 @@ class PodAdvisor:
         profile = self.options.profile_choice
         yield from describe_finalizer_remedies("Pod", pods)
         yield from self._explain_waiting_victims(pods)
+        if self.scheduler is not None:
+            yield from filter(None, map(self.scheduler.explain_repeated_preemption, pods))
         remedies = describe_failed_pods(pods, upstream=profile.is_upstream)
         if failed_pull := self.explain_failed_pull(pods):
             # `why` shows only one hint, so this one joins the first remedy instead of displacing it.
