@@ -28,7 +28,7 @@ from kube32_controllers.common.node_monitor import (
     is_self_reported,
 )
 from kube32_controllers.common.pod_garbage_collector import build_failed_status_patch
-from kube32_controllers.common.util.pod_conditions import build_disruption_condition, with_condition
+from kube32_controllers.common.util.pod_conditions import TAINT_EVICTION, build_disruption_condition, with_condition
 from kube32_controllers.common.util.pod_control import build_pod_deletion
 from kube32_controllers.upstream.node_zones import ZoneRateLimiter
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, parse_optional_time
@@ -442,7 +442,7 @@ def _plan_eviction(pod: JsonObject, node: JsonObject, taint_key: str, now: float
     cause = Cause(EVICTION_COMPONENT, reason, message, build_cause_ref("Node", node))
     event = _build_eviction_event(build_object_reference("v1", "Pod", pod), "Marking for deletion")
     target = build_disruption_condition(
-        "DeletionByTaintManager",
+        TAINT_EVICTION,
         "Taint manager: deleting due to NoExecute taint",
         format_rfc3339(now),
         metadata.get("generation"),

@@ -73,7 +73,7 @@ class ReplicaSetController(PodSetController):
         status = self._build_status_patch(owner, counts, "FailedCreate" if missing > 0 else "FailedDelete", now)
         if actions or status.patch:  # Even an empty patch is needed to report a failed action.
             actions.append(status)
-        return ReconcileResult(tuple(actions), find_earliest_after(now, due))
+        return self.pace_replacements(owner, ReconcileResult(tuple(actions), find_earliest_after(now, due)), now)
 
     def _plan_pod_creations(self, owner: JsonObject, active: int, count: int, rejection: str) -> list[Action]:
         metadata = owner["metadata"]

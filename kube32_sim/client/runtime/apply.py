@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import replace
 from typing import Any, Protocol
 
@@ -26,7 +26,13 @@ class EventSink(Protocol):
         """Count further occurrences of a recorded event, the last of them at the Unix time `last_seen`."""
 
 
-async def apply(actions: Iterable[Action], client: Client, recorder: EventSink) -> bool:
+async def apply(
+    actions: Iterable[Action],
+    client: Client,
+    recorder: EventSink,
+    *,
+    on_created: Callable[[Create], None] = lambda action: None,
+) -> bool:
     """Apply actions in order, and return whether the controller saw stale state and must reconcile again.
 
     If a Create is rejected, later Creates for the same resource, subresource and namespace are skipped, but other
@@ -34,14 +40,18 @@ async def apply(actions: Iterable[Action], client: Client, recorder: EventSink) 
     `failure_event`, skips nothing. The first of these errors is raised at the end. Any other error is raised
     immediately, because later actions may depend on the action that failed.
 
+    `on_created` is called after each successful Create.
+
     Raises:
         ApiError: An action was rejected.
     """
     with attribute_writes_to(None):
-        return await _apply(actions, client, recorder)
+        return await _apply(actions, client, recorder, on_created)
 
 
-async def _apply(actions: Iterable[Action], client: Client, recorder: EventSink) -> bool:
+async def _apply(
+    actions: Iterable[Action], client: Client, recorder: EventSink, on_created: Callable[[Create], None]
+) -> bool:
     stale = False
     failures: dict[ActionKey, ApiError] = {}
     for number, action in enumerate(actions, 1):
@@ -55,7 +65,7 @@ async def _apply(actions: Iterable[Action], client: Client, recorder: EventSink)
             key = (action.resource, action.namespace, action.subresource)
             if key not in failures:
                 try:
-                    stale |= await _create(action, client, recorder)
+                    stale |= await _create(action, client, recorder, on_created)
                 except ApiError as error:
                     failures[key] = error
         elif isinstance(action, Delete):
@@ -80,7 +90,7 @@ async def _apply(actions: Iterable[Action], client: Client, recorder: EventSink)
     return stale
 
 
-async def _create(action: Create, client: Client, recorder: EventSink) -> bool:
+async def _create(action: Create, client: Client, recorder: EventSink, on_created: Callable[[Create], None]) -> bool:
     try:
         if action.rejection:
             raise bad_request(action.rejection)
@@ -94,6 +104,7 @@ async def _create(action: Create, client: Client, recorder: EventSink) -> bool:
         for event in events or ():
             recorder.record(_format_event(event, action.obj["metadata"].get("name", ""), error))
         raise
+    on_created(action)
     if action.success_event is not None:
         recorder.record(_format_event(action.success_event, created.get("metadata", {}).get("name", ""), None))
     return False

@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import re
+from collections import Counter
 from collections.abc import Callable, Container, Iterable, Iterator
 from contextlib import nullcontext
 from dataclasses import replace
@@ -49,6 +50,8 @@ MAX_PAUSE_SECONDS = 3.0  # A reconciliation also seems slow if the process was s
 REVISIT_SECONDS = 2.0  # how long a pass works on waiting keys before it returns to those that have changed again
 MANY_PODS = 32  # from this number on, recounting pods after every change is too expensive
 INITIAL_BACKOFF, MAX_BACKOFF = 0.01, 60.0  # seconds; doubles after each failure of a key
+MAX_RECREATIONS = 100  # how often one object may be created while no time passes and the cluster is never idle
+RECREATION_PAUSE = 300.0  # seconds for which such an object is then not created
 QUOTED_NAME = re.compile(' ?"[^"]*"')  # ignored when comparing errors, as generated names differ on every attempt
 CLOCK_JUMP_THRESHOLD = 0.5  # seconds; a larger backward jump invalidates all due times
 INTERVAL_EPSILON = 1e-5  # rounding tolerance, as a fraction of the interval
@@ -132,6 +135,9 @@ class ControllerRunner:
         self._cancel_triggers: dict[str, Callable[[], None]] = {}  # by key; see `ReconcileResult.requeue_on`
         self._failures: dict[str, int] = {}
         self._logged_errors: dict[str, str] = {}
+        self._busy_period = (0, 0.0)  # the clock's `times_idle` and monotonic time, for which `_creations` counts
+        self._creations: Counter[str] = Counter()  # by `_identify_creation`
+        self._recreate_at: dict[str, float] = {}  # the Unix time at which each pause ends, by `_identify_creation`
         self._signal = clock.new_signal()
         self._start = clock.now()
         self._last_pass = -1
@@ -385,7 +391,8 @@ class ControllerRunner:
             if (duration := self._clock.monotonic() - before) > SLOW_RECONCILE_SECONDS:
                 self._paused_until = before + duration + min(duration * SLOW_RECONCILE_PAUSE_FACTOR, MAX_PAUSE_SECONDS)
             # Lazy, so that each creation sees the objects that the earlier ones added.
-            stale = await apply(map(self._enforce_object_limit, result.actions), self._client, self._retries)
+            actions = map(self._enforce_creation_limits, result.actions)
+            stale = await apply(actions, self._client, self._retries, on_created=self._count_creation)
             done = True
         except ApiError as error:
             silent = _is_expected_error(error) or not self._record_error(key, error.message)
@@ -444,9 +451,32 @@ class ControllerRunner:
         self._logged_errors[key] = QUOTED_NAME.sub("", message, count=1)
         return not self._is_silent and previous != self._logged_errors[key]
 
-    def _enforce_object_limit(self, action: Action) -> Action:
-        """Return the action, with a rejection if it would add an object to a resource that has `MAX_OBJECTS`."""
-        if not isinstance(action, Create) or action.subresource or self._informer.count(action.resource) < MAX_OBJECTS:
+    def _count_creation(self, action: Create) -> None:
+        """Count a successful creation, and pause that of an object which keeps being deleted at once.
+
+        For example, the garbage collector deletes each claim of a StatefulSet whose claim template names an absent
+        owner. A large rollout creates each name only once, and a client's deletions find a virtual clock idle.
+        """
+        period = self._clock.task_counter.times_idle, self._clock.monotonic()
+        if period != self._busy_period:
+            self._busy_period = period
+            self._creations.clear()
+        if identity := _identify_creation(action):
+            self._creations[identity] += 1
+            if self._creations[identity] >= MAX_RECREATIONS:
+                self._recreate_at[identity] = self._clock.now() + RECREATION_PAUSE
+
+    def _enforce_creation_limits(self, action: Action) -> Action:
+        """Return the action, with a rejection if it would exceed `MAX_RECREATIONS` or `MAX_OBJECTS`."""
+        if not isinstance(action, Create) or action.subresource:
+            return action
+        if (identity := _identify_creation(action)) and self._clock.now() < self._recreate_at.get(identity, 0.0):
+            rejection = (
+                f'{action.resource.plural} "{action.obj["metadata"]["name"]}" was created and deleted '
+                f"{MAX_RECREATIONS} times while no time passed; check that the owners in its ownerReferences exist"
+            )
+            return replace(action, rejection=rejection)
+        if self._informer.count(action.resource) < MAX_OBJECTS:
             return action
         rejection = (
             f"the cluster has reached the simulator's limit of {MAX_OBJECTS} {action.resource.plural}; "
@@ -473,6 +503,17 @@ class ControllerRunner:
                 self._on_trigger(key)
 
         self._cancel_triggers[key] = self._informer.subscribe([QUOTAS], on_change)
+
+
+def _identify_creation(action: Create) -> str | None:
+    """Return a key for the object that an action creates, or None unless it creates one with a fixed name.
+
+    The key includes the owners, so that a corrected or new workload does not have to wait for its predecessor's pause.
+    """
+    metadata = action.obj.get("metadata", {})
+    if action.subresource or "name" not in metadata:
+        return None
+    return f"{action.resource.plural}/{action.namespace}/{metadata['name']}/{metadata.get('ownerReferences')}"
 
 
 def _is_rejected_by_stored_objects(error: ApiError) -> bool:

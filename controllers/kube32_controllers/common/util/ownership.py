@@ -5,9 +5,11 @@ Follows `pkg/controller/controller_ref_manager.go` of Kubernetes 1.36.
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 
+from kube32_controllers.common.util.pod_conditions import get_taint_eviction_time
 from kube32_controllers.common.util.pod_control import BURST, get_creation_time
 from kube32_controllers.common.util.pod_summaries import WorkloadPod, prefetch_pod_summaries, summarize_workload_pod
 from kube32_sim.apimachinery.meta import get_controller_of, get_labels
@@ -162,6 +164,39 @@ class PodSetController(AdoptingController):
 
     dependents = PODS
     summarize: Callable[[JsonObject], WorkloadPod] = staticmethod(summarize_workload_pod)
+
+    def __init__(self) -> None:
+        super().__init__()
+        # These are the UIDs of the pods that were both created and evicted in the Unix second `_eviction_time`, by the
+        # UID of their controller and by their node.
+        self._evicted: dict[str, dict[str, set[str]]] = {}
+        self._eviction_time = 0.0
+
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+        # Evictions are counted here, because a pod may be gone before its controller is reconciled.
+        time = get_taint_eviction_time(obj) if resource == PODS else None
+        if time and time == get_creation_time(obj) and (owner := get_controller_of(obj)):
+            if time > self._eviction_time:
+                self._eviction_time = time
+                self._evicted = {}
+            if time == self._eviction_time:  # A pod from an earlier second may still be terminating.
+                by_node = self._evicted.setdefault(owner["uid"], defaultdict(set))
+                by_node[obj["spec"].get("nodeName")].add(obj["metadata"]["uid"])
+        return super().map_to_keys(resource, obj, lister)
+
+    def pace_replacements(self, owner: JsonObject, result: ReconcileResult, now: float) -> ReconcileResult:
+        """Postpone a result's creations to the next second if a taint keeps evicting the owner's new pods.
+
+        That is so once one node has evicted more of them than the owner has replicas. Kubernetes relies on its client's
+        rate limit instead, but without a delay, such a taint would stall a virtual clock. The eviction is not delayed,
+        because the pod would become ready in the meantime.
+        """
+        by_node = self._evicted.get(owner["metadata"]["uid"], {})
+        have_returned = any(len(uids) > owner["spec"]["replicas"] for uids in by_node.values())
+        retry_at = self._eviction_time + MIN_AGE
+        if not have_returned or now >= retry_at:
+            return result
+        return ReconcileResult(tuple(action for action in result.actions if not isinstance(action, Create)), retry_at)
 
     def prepare(self, key: str, lister: Lister) -> Iterable[object]:
         return prefetch_pod_summaries(self.resource, key, lister, self.summarize)

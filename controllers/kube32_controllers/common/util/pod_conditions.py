@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
-from kube32_sim.apimachinery.meta import set_condition
+from kube32_sim.apimachinery.clock.timestamps import parse_optional_time
+from kube32_sim.apimachinery.meta import find_condition, set_condition
 from kube32_sim.apimachinery.types import JsonObject
+
+TAINT_EVICTION = "DeletionByTaintManager"
 
 
 def with_condition(status: JsonObject, condition: JsonObject) -> JsonObject:
@@ -26,3 +29,10 @@ def build_disruption_condition(reason: str, message: str, now: str, generation: 
         "lastTransitionTime": now,
     }
     return {**condition, "observedGeneration": generation} if generation else condition
+
+
+def get_taint_eviction_time(pod: JsonObject) -> float | None:
+    """Return the Unix time at which a NoExecute taint evicted a pod, or None if none has."""
+    condition = find_condition(pod, "DisruptionTarget")
+    is_evicted = condition.get("reason") == TAINT_EVICTION
+    return parse_optional_time(condition.get("lastTransitionTime")) if is_evicted else None

@@ -95,7 +95,7 @@ class StatefulSetController(PodSetController):
             prefix, ordinal = split_name_and_ordinal(pod.name)
             if prefix == name:
                 members[ordinal] = pod
-        return _StatefulSetSync(owner, members, history, lister, now).run()
+        return self.pace_replacements(owner, _StatefulSetSync(owner, members, history, lister, now).run(), now)
 
 
 class _StatefulSetSync:
