@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from kube32_controllers.upstream.deployment.replica_sets import strip_hash_label
 
 from kube32_sim.apimachinery.group_resources import DEPLOYMENTS
-from kube32_sim.apimachinery.meta import get_controller_of
+from kube32_sim.apimachinery.meta import find_condition, get_controller_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_active, is_terminating
 from kube32_sim.client import PODS
@@ -161,6 +161,11 @@ class ChangeLog:
             self.deleted[stored.uid] = stored.get_object()
             if not is_active((event.previous or stored).get_object()):
                 self.already_ended.add(stored.uid)
+            # `observe_attempt` records only a pod's first victims, which also stand for their evicted replacements.
+            reason = find_condition(stored.get_object(), "DisruptionTarget").get("reason")
+            is_later_victim = reason == "PreemptionByScheduler" and stored.uid not in self.preemptors
+            if is_later_victim and stored.uid in self.replacements.values():
+                self._unreplaced[find_workload(self.store, stored.get_object())].append(stored.uid)
         if record := self.created.get(stored.uid):
             record.latest = stored
             record.is_deleted = is_deleted

@@ -9,8 +9,11 @@ import asyncio
 from collections import Counter, defaultdict
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Sequence
 from contextlib import asynccontextmanager
+from copy import deepcopy
 from dataclasses import dataclass, field, replace
 from functools import partial
+
+from kube32_controllers.common.util.pod_conditions import get_taint_eviction_time
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.group_resources import EVENTS, LEASES, NODES, PODS
@@ -49,8 +52,10 @@ from kube32_sim.storage.objects import Event, StoredObject
 # A preview creates at most this many pods, so that a huge replica count causes an error instead of a hang.
 MAX_PODS = 50_000
 # A controller gets no further pods once this many have failed. Otherwise, it would forever replace pods that a kubelet
-# rejects.
+# rejects. The same limit applies to the rounds in which a taint evicts its new pods.
 MAX_FAILED_PODS = 5
+# A pod stops preempting once the replacements of its victims have returned this often. Otherwise, it might never stop.
+MAX_REPEATED_PREEMPTIONS = 10
 # All durations are in simulated seconds.
 SETTLE_LIMIT = 7200.0
 STEP = 5.0
@@ -73,6 +78,7 @@ class Experiment:
         undo: The first version of each object that has changed, or None if it did not exist.
         outages: The names of the backends that have lost their last ready pod at some time.
         failed_pods: The number of failed pods, by the UID of their controller, or by their key if it is absent.
+        eviction_times: The Unix times at which a taint evicted new pods, by the UID of their controller.
         next_numbers: The number in the next generated pod name, by namespace and prefix.
         is_settled: No run has reached `SETTLE_LIMIT`.
     """
@@ -82,6 +88,7 @@ class Experiment:
     warnings: Warnings = field(default_factory=Warnings)
     outages: set[str] = field(default_factory=set)
     failed_pods: Counter[str] = field(default_factory=Counter)
+    eviction_times: dict[str, set[float]] = field(default_factory=dict)
     next_numbers: Counter[tuple[str, str]] = field(default_factory=Counter)
     is_settled: bool = True
 
@@ -106,6 +113,8 @@ class _PodHook(KindHook):
         owner = get_controller_of(write.obj) if "metadata" in write.obj else None
         if owner is not None and experiment.failed_pods[owner.get("uid", "")] >= MAX_FAILED_PODS:
             raise errors.bad_request(f"the preview stopped replacing pods after {MAX_FAILED_PODS} had failed")
+        if owner is not None and len(experiment.eviction_times.get(owner.get("uid", ""), ())) >= MAX_FAILED_PODS:
+            raise errors.bad_request("a NoExecute taint of its node keeps evicting this pod and its replacements")
 
 
 class ClusterCopy:
@@ -152,6 +161,7 @@ class ClusterCopy:
         self._control_plane = factory(spec)
         self.scheduler = self._control_plane.scheduler
         self.scheduler.on_attempt = self._observe_attempt
+        self.scheduler.is_held_back = self.has_given_up_preempting
         self.registry = self._control_plane.registry
         self.client = self._control_plane.client
         self.store = self.registry.store
@@ -238,6 +248,7 @@ class ClusterCopy:
         warnings = self.warnings if keep_warnings else Warnings()
         experiment = Experiment(log, warnings=warnings, next_numbers=self.experiment.next_numbers.copy())
         active = {group_resource: dict(keys) for group_resource, keys in self.loaded.active.items()}
+        preemptions = deepcopy(self.scheduler.preemptions)
         outer = self.scope
         self.scope = replace(outer, failed_nodes=failed_nodes, watched_pods=watched_pods)
         self._experiments.append(experiment)
@@ -253,6 +264,7 @@ class ClusterCopy:
         yield experiment
         await self._stop()
         self.scope = outer
+        self.scheduler.preemptions = preemptions
         # Restoring the objects causes store events too. Record them in a temporary experiment, so that they appear
         # neither in the trial's results nor in those of the enclosing experiment.
         self._experiments[-1] = Experiment(replace(log, created={}, deleted={}, failed_creates={}, replacements={}))
@@ -295,6 +307,13 @@ class ClusterCopy:
     def has_absent_controller(self, pod: JsonObject) -> bool:
         """Return whether a pod has a controller in the real cluster, but not in the copy."""
         return get_namespaced_name(pod) in self.loaded.unmanaged_pods and get_controller_of(pod) is not None
+
+    def has_given_up_preempting(self, pod: JsonObject) -> bool:
+        """Return whether a pending pod has reached `MAX_REPEATED_PREEMPTIONS`, and still fits only by preemption."""
+        history = self.scheduler.preemptions.get(pod["metadata"]["uid"])
+        if history is None or history.repeats < MAX_REPEATED_PREEMPTIONS:
+            return False
+        return bool(self.scheduler.algorithm.schedule(self.scheduler.cache.waiting[get_namespaced_name(pod)]).victims)
 
     def list_controller_errors(self) -> dict[tuple[str, str], str]:
         """Return the errors that the controllers keep getting, by controller and key."""
@@ -452,6 +471,8 @@ class ClusterCopy:
             if has_failed and owner is not None and not stored.deleting:
                 experiment.failed_pods[owner["uid"]] += 1
                 experiment.log.note_failure(pod)
+            if owner is not None and stored.uid in experiment.log.created and (time := get_taint_eviction_time(pod)):
+                experiment.eviction_times.setdefault(owner["uid"], set()).add(time)
 
     def _track_pod(self, stored: StoredObject, *, is_gone: bool) -> None:
         """Start the kubelet of a pod that has changed, and note whether the pod is still starting or stopping."""

@@ -153,6 +153,7 @@ class PlacementReporter:
         # or because a volume or device is not provisioned.
         if not message and (error := self._cluster.list_controller_errors().get(("scheduler", key))):
             message = f"the binding would fail: {error}"
+        message = scheduler.explain_repeated_preemption(pod) or message
         return self._log.evaluate(info, "", None, message or "the pod's volumes or devices would not be provisioned")
 
     def _describe_victim(self, victim: JsonObject) -> Victim:

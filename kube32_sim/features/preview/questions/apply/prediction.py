@@ -149,6 +149,8 @@ class Application:
         """Start an experiment, and apply the manifests between their hooks. See `predict` for the arguments."""
         cluster = self._cluster
         cluster.start_experiment(details=details, limit=limit)
+        # Let the pods that have given up preempting try again, because the change may give them other victims.
+        cluster.scheduler.preemptions.clear()
         applier = self._applier
         own_objects = (item for item in self._manifests if item.kind not in ("Namespace", CRD_KIND))
         release = plan_release(self._manifests, is_upgrade=any(map(applier.find_existing, own_objects)))
