@@ -78,7 +78,7 @@ class KestrelScheduler(BoardScheduler):
 
         They are in the order in which they will be tried.
         """
-        unplaced = {}
+        unplaced: dict[str, PodInfo] = {}
         for preemptor in filter(self._is_about_to_evict, self._chosen_victims):
             chosen = filter(None, map(self.cache.pods.get, self._chosen_victims[preemptor]))
             unplaced |= {victim.key: victim for victim in chosen if victim.node and not victim.has_controller}
