@@ -12,6 +12,7 @@ it takes time, so the scheduler keeps its order:
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import TYPE_CHECKING
 
 from kube32_controllers.common.preemption import plan_nomination, plan_preemptions
 from kube32_controllers.common.scheduler import build_unschedulable_actions
@@ -25,6 +26,9 @@ from kube32_sim.client.runtime.controller import Action, Lister, ReconcileResult
 from kube32_sim.scheduler.cache import PodInfo
 from kube32_sim.scheduler.interface import Decision, SchedulingAlgorithm
 
+if TYPE_CHECKING:
+    from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
+
 # No pod waits longer for victims, and no victim is waited for longer. These seconds cover the default grace period, but
 # keep a series of preemptions, or a victim on a silent node, from blocking the queue.
 MAX_WAIT_FOR_VICTIMS = 40.0
@@ -33,6 +37,8 @@ VICTIMS_GO_FIRST = "waiting until the pods that are being preempted have been pl
 
 class KestrelScheduler(BoardScheduler):
     """Evicts pods of a lower priority for a pod that fits on no node, and places those without a controller again."""
+
+    algorithm: KestrelAlgorithm
 
     def __init__(self, algorithm: SchedulingAlgorithm, interval: float = 1.0) -> None:
         super().__init__(algorithm, interval)
@@ -65,7 +71,7 @@ class KestrelScheduler(BoardScheduler):
                 if leaving := cache.get_assigned_pod(victim.key):
                     cache.forget(leaving)
             for victim in victims:
-                if best := self.algorithm.select_node(victim.requirements.spec):
+                if best := self.algorithm.select_node_for_victim(victim.requirements.spec):
                     cache.assume(cache.new_pod(victim.requirements.spec), best[1].name)
             nodes = [node for node in cache.table.nodes.values() if node.name not in rejected]
             scores, _ = self.algorithm.evaluate(spec, nodes)

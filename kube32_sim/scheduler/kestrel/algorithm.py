@@ -43,6 +43,10 @@ class KestrelAlgorithm(PolicyAlgorithm):
     def explain(self, pod: PodInfo, nodes: Collection[Node]) -> dict[str, str]:
         return super().explain(_restrict_if_requeued(pod), nodes)
 
+    def select_node_for_victim(self, spec: PodSpec) -> tuple[int, Node] | None:
+        """Return the score and the node that a pod would get if it were a waiting victim, or None if none fits."""
+        return self.select_node(require_free_units(spec, keep_filter=True))
+
     def decide(self, spec: PodSpec, nominated: Node | None = None) -> Decision:
         if nominated is not None:
             # The kubelet would reject a preemptor that is bound while a victim still holds pins that it needs.

@@ -411,6 +411,17 @@ def test_victim_avoids_a_board_on_which_another_pod_names_its_pin(open_cluster) 
     assert get_places(cluster) == {"old": "cardputer-1", "urgent": "cardputer-0"}
 
 
+def test_new_pod_leaves_the_victim_the_only_board_on_which_its_pin_is_free(open_cluster) -> None:
+    cluster = open_cluster(nodes="cardputer=3")
+    pin = {"esp32.io/gpio-2": "1"}
+    start(cluster, build_board_pod("old", {**pin, "memory": "60Ki"}), build_board_pod("rival", pin, on="cardputer-1"))
+    start(cluster, build_board_pod("filler", {"memory": "9Ki"}, on="cardputer-2"))
+    cluster.create(build_board_pod("urgent", {"memory": "60Ki"}, 1000, on="cardputer-0"))
+    start(cluster, build_board_pod("late", {"memory": "60Ki"}))
+    assert get_places(cluster)["old"] == "cardputer-2"
+    assert get_places(cluster)["late"] == "cardputer-1"
+
+
 def test_pod_that_never_preempts_is_filtered_like_any_new_pod(open_cluster) -> None:
     cluster = open_cluster(nodes="cardputer=1")
     start(cluster, build_board_pod("pins", {"esp32.io/gpio": "11"}))
