@@ -14,6 +14,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 
 from kube32_controllers.common.util.pod_conditions import get_taint_eviction_time
+from kube32_controllers.common.util.pod_control import get_creation_time
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.group_resources import EVENTS, LEASES, NODES, PODS
@@ -78,7 +79,7 @@ class Experiment:
         undo: The first version of each object that has changed, or None if it did not exist.
         outages: The names of the backends that have lost their last ready pod at some time.
         failed_pods: The number of failed pods, by the UID of their controller, or by their key if it is absent.
-        eviction_times: The Unix times at which a taint evicted new pods, by the UID of their controller.
+        eviction_times: The Unix times at which a taint evicted young pods, by the UID of their controller.
         next_numbers: The number in the next generated pod name, by namespace and prefix.
         is_settled: No run has reached `SETTLE_LIMIT`.
     """
@@ -471,7 +472,9 @@ class ClusterCopy:
             if has_failed and owner is not None and not stored.deleting:
                 experiment.failed_pods[owner["uid"]] += 1
                 experiment.log.note_failure(pod)
-            if owner is not None and stored.uid in experiment.log.created and (time := get_taint_eviction_time(pod)):
+            time = get_taint_eviction_time(pod) if stored.uid in experiment.log.created else None
+            # A pod that tolerates the taint for longer is no sign of a loop, because its rollout may still finish.
+            if owner is not None and time and time - get_creation_time(pod) <= QUIET_PERIOD:
                 experiment.eviction_times.setdefault(owner["uid"], set()).add(time)
 
     def _track_pod(self, stored: StoredObject, *, is_gone: bool) -> None:

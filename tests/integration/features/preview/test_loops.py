@@ -131,3 +131,12 @@ def test_previews_and_advances_of_a_random_fleet_end(profile, seed, tmp_path, ru
             cluster.advance(10)
             if change["kind"] == "Pod":
                 assert ("may never" in result.stdout) == ("may never" in str(explain(cluster, "Pod", app)))
+
+
+def test_taint_that_is_tolerated_for_minutes_does_not_end_the_preview_early(preview_files):
+    toleration = {**TAINT, "operator": "Exists", "tolerationSeconds": 300}
+    template = pod_template("web", nodeName="a", tolerations=[toleration])
+    deployment = deployment_manifest("web", template=template, minReadySeconds=400)
+    result = preview_files([machine("a", taints=[TAINT])], [deployment], output="table")
+    assert "keeps evicting" not in result.stdout
+    assert "would not finish" in result.stderr
