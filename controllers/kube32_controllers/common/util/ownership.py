@@ -167,9 +167,9 @@ class PodSetController(AdoptingController):
 
     def __init__(self) -> None:
         super().__init__()
-        # These are the UIDs of the pods that were both created and evicted in the Unix second `_eviction_time`, by the
-        # UID of their controller and by their node.
-        self._evicted: dict[str, dict[str, set[str]]] = {}
+        # These are the names of the pods that were both created and evicted in the Unix second `_eviction_time`, by the
+        # UID of their controller, by their node, and by their own UID.
+        self._evicted: dict[str, dict[str, dict[str, str]]] = {}
         self._eviction_time = 0.0
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
@@ -180,19 +180,20 @@ class PodSetController(AdoptingController):
                 self._eviction_time = time
                 self._evicted = {}
             if time == self._eviction_time:  # A pod from an earlier second may still be terminating.
-                by_node = self._evicted.setdefault(owner["uid"], defaultdict(set))
-                by_node[obj["spec"].get("nodeName")].add(obj["metadata"]["uid"])
+                by_node = self._evicted.setdefault(owner["uid"], defaultdict(dict))
+                by_node[obj["spec"].get("nodeName")][obj["metadata"]["uid"]] = obj["metadata"]["name"]
         return super().map_to_keys(resource, obj, lister)
 
     def pace_replacements(self, owner: JsonObject, result: ReconcileResult, now: float) -> ReconcileResult:
         """Postpone a result's creations to the next second if a taint keeps evicting the owner's new pods.
 
-        That is so once one node has evicted more of them than the owner has replicas. Kubernetes relies on its client's
-        rate limit instead, but without a delay, such a taint would stall a virtual clock. The eviction is not delayed,
-        because the pod would become ready in the meantime.
+        That is so once one node has evicted more of them than the owner has replicas, or two of the same name.
+        Kubernetes relies on its client's rate limit instead, but without a delay, such a taint would stall a virtual
+        clock. The eviction is not delayed, because the pod would become ready in the meantime.
         """
         by_node = self._evicted.get(owner["metadata"]["uid"], {})
-        have_returned = any(len(uids) > owner["spec"]["replicas"] for uids in by_node.values())
+        replicas = owner["spec"]["replicas"]
+        have_returned = any(len(names) > min(replicas, len(set(names.values()))) for names in by_node.values())
         retry_at = self._eviction_time + MIN_AGE
         if not have_returned or now >= retry_at:
             return result

@@ -67,6 +67,15 @@ def test_pod_runs_a_second_after_the_taint_is_removed(cluster: Kube32) -> None:
     assert len(cluster.list("pods")) == 1
 
 
+def test_large_stateful_set_is_paced_although_only_its_first_pod_returns(cluster: Kube32) -> None:
+    cluster.patch("node/linux-0", TAINTED)
+    stateful_set = build_workload("StatefulSet", nodeName="linux-0")
+    stateful_set["spec"]["replicas"] = 100
+    cluster.apply(stateful_set)
+    cluster.advance(4)
+    assert count_evictions(cluster) == 10
+
+
 def test_pod_that_is_evicted_from_one_node_after_another_is_replaced_at_once(cluster: Kube32) -> None:
     cluster.apply(build_workload("Deployment"))
     for node in ("linux-0", "linux-1", "linux-2"):
