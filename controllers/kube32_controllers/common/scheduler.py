@@ -40,6 +40,7 @@ RETRIES_PER_SECOND = 100  # limit across all unschedulable pods while nothing ch
 MAX_FAILURES_PER_PASS = 500  # reporting an unschedulable pod costs two writes
 HOLD_INTERVAL = 10.0  # seconds until a pod that is held back is looked at again
 PREEMPTION_BACKOFF = 1.0  # seconds until a pod may preempt a victim's replacement; kube-scheduler's initial back-off
+FAST_PREEMPTIONS = 120  # repeats after which that wait grows to `MAX_BACKOFF`, so that a long advance stays short
 BATCH_SIZE = 64  # pods to evaluate before yielding to the event loop
 
 Attempt = tuple[str, int | None]  # (pod UID, generation)
@@ -300,8 +301,9 @@ class Scheduler(SweepingController):
                 _, _, arrival = cached.order
                 is_repeat |= arrival > first
         history.has_victim_returned |= is_repeat
-        if is_repeat and now < history.time + PREEMPTION_BACKOFF:
-            return ReconcileResult(requeue_at=history.time + PREEMPTION_BACKOFF)
+        retry_at = history.time + (PREEMPTION_BACKOFF if history.repeats < FAST_PREEMPTIONS else MAX_BACKOFF)
+        if is_repeat and now < retry_at:
+            return ReconcileResult(requeue_at=retry_at)
         history.repeats += is_repeat
         history.time = now
         return result

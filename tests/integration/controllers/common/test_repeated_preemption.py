@@ -41,6 +41,13 @@ def test_advance_ends_after_one_preemption_per_second(cluster: Kube32, topology:
     assert "nodeName" not in cluster.get("pod/urgent")["spec"]
 
 
+@pytest.mark.slow
+def test_loop_slows_down_after_two_minutes(cluster: Kube32) -> None:
+    cluster.apply(prepare_loop(cluster, HOSTNAME))
+    cluster.advance(220)
+    assert count_preemptions(cluster) == 131
+
+
 def test_victims_that_bypass_the_scheduler_are_preempted_once_per_second(cluster: Kube32) -> None:
     cluster.delete("node/linux-1")
     cluster.apply([HIGH, build_batch(1, "10Gi", nodeName="linux-0")])
