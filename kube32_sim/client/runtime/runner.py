@@ -326,6 +326,10 @@ class ControllerRunner:
         if self._interval is not None:
             self._last_pass = floor(self._compute_intervals_since_start(now) + INTERVAL_EPSILON)
         self._dirty_since = None
+        period = self._clock.task_counter.times_idle, self._clock.monotonic()
+        if period != self._busy_period:
+            self._busy_period = period
+            self._creations.clear()
         self._metrics.passes += 1
         if self._sweep is not None:
             await self._run_sweep(self._sweep(self._informer, now))
@@ -457,10 +461,6 @@ class ControllerRunner:
         For example, the garbage collector deletes each claim of a StatefulSet whose claim template names an absent
         owner. A large rollout creates each name only once, and a client's deletions find a virtual clock idle.
         """
-        period = self._clock.task_counter.times_idle, self._clock.monotonic()
-        if period != self._busy_period:
-            self._busy_period = period
-            self._creations.clear()
         if identity := _identify_creation(action):
             self._creations[identity] += 1
             if self._creations[identity] >= MAX_RECREATIONS:
