@@ -37,6 +37,7 @@ from kube32_sim.features.pacing.waits import WaitPacer
 from kube32_sim.features.why.diagnosis import PodDiagnoser, describe_label_values
 from kube32_sim.features.why.hints import PodAdvisor
 from kube32_sim.features.why.objects import describe_missing_controller, list_dependents, list_pods
+from kube32_sim.features.why.reported_status import describe_node_mistakes
 from kube32_sim.features.why.unknown_nodes import describe_missing_ready_report
 from kube32_sim.kubelet.runtime import unsimulated
 from kube32_sim.kubelet.runtime.explain import (
@@ -57,6 +58,7 @@ Pacer: TypeAlias = "WaitPacer | SharedWait"
 MAX_LINES = 10  # per section of a failure message
 # A condition with one of these waits for a container to end, crash or restart, which depends on its program.
 _PROGRAM_OUTCOMES = ("containerStatuses", "=Succeeded", "=Failed", "Ready=False")
+_READY_CONDITIONS = ("condition=ready", "condition=ready=true")
 
 
 def format_status(obj: JsonObject) -> str:
@@ -321,6 +323,9 @@ class ConditionWaiter:
         if forecast:
             nodes = [node.get_object() for node in map(self._find_node, waiting) if node]
             yield from forecast.explain_failures(nodes or forecast.list_nodes_of(pods))
+        if self._target.resource == NODES and self._keyword.lower() in _READY_CONDITIONS:
+            for node in waiting:
+                yield from (f"node {get_name(node)}: {text}" for text in describe_node_mistakes(engine.registry, node))
         # What keeps a pod from running does not explain why nobody has deleted it.
         suspects = list(filter(is_terminating, pods)) if self._keyword == "delete" else pods
         yield from advisor.iter_hints(suspects)

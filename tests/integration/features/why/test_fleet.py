@@ -296,6 +296,20 @@ def test_wait_for_a_node_asks_for_a_ready_report_while_its_lease_is_fresh(fleet:
     assert "Ready=True" not in str(raised.value)
 
 
+def test_wait_for_a_node_that_has_only_ever_renewed_its_lease_asks_for_a_ready_report(fleet: Kube32) -> None:
+    client = BlockingClient(fleet)
+    client.create(NODES, "", {"metadata": {"name": "desk"}})
+    spec = {"leaseDurationSeconds": 15, "renewTime": "2026-01-01T00:00:00.000000Z"}
+    client.create(LEASES, "kube-node-lease", {"metadata": {"name": "desk"}, "spec": spec})
+    with pytest.raises(TimeoutError, match=r"hint: node desk: the node has no Ready condition.* kubelet must report"):
+        fleet.wait_for("node/desk", "condition=Ready", timeout="5s")
+    # The hint explains neither a wait for something else, nor one during which the Lease has expired.
+    for condition, timeout in [("jsonpath={.metadata.labels.gpu}=yes", "1s"), ("condition=Ready", "2m")]:
+        with pytest.raises(TimeoutError) as raised:
+            fleet.wait_for("node/desk", condition, timeout=timeout)
+        assert "must report" not in str(raised.value)
+
+
 @only_kube32
 def test_server_that_is_not_the_leader_tells_a_fresh_lease_by_the_taints(fleet: Kube32) -> None:
     renew_lease_after_an_outage(fleet)
