@@ -42,6 +42,22 @@ def test_serve_exits_cleanly_on_signal(tmp_path: Path, signum: signal.Signals) -
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize(("controllers", "can_nodes_fail"), [("*", True), ("*,-node-lifecycle", False)])
+def test_serve_prints_the_failure_timeline_if_nodes_can_fail(
+    tmp_path: Path, controllers: str, can_nodes_fail: bool
+) -> None:
+    options = ["--nodes", "0", "--not-ready-timeout", "2s", "--eviction-timeout", "5s", "--controllers", controllers]
+    process = start_command(["serve", "--port", "0", "--kubeconfig", "./kubeconfig", *options], tmp_path / "log")
+    assert process.stdout is not None
+    with process.stdout as stdout:
+        stdout.readline()
+        process.send_signal(signal.SIGTERM)
+        banner = stdout.read()
+        assert process.wait(timeout=WAIT_TIMEOUT) == 0
+    assert ("evicted after 305s" in banner) == can_nodes_fail
+
+
+@pytest.mark.slow
 def test_serve_warns_when_replacing_kubeconfig_of_another_server(tmp_path: Path) -> None:
     (tmp_path / "second").mkdir()
     options = ("--nodes", "0", "--kubeconfig", str(tmp_path / "shared"))
