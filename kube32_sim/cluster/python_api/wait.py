@@ -37,7 +37,7 @@ from kube32_sim.features.pacing.waits import WaitPacer
 from kube32_sim.features.why.diagnosis import PodDiagnoser, describe_label_values
 from kube32_sim.features.why.hints import PodAdvisor
 from kube32_sim.features.why.objects import describe_missing_controller, list_dependents, list_pods
-from kube32_sim.features.why.reported_status import describe_node_mistakes
+from kube32_sim.features.why.reported_status import describe_missing_ready_condition
 from kube32_sim.features.why.unknown_nodes import describe_missing_ready_report
 from kube32_sim.kubelet.runtime import unsimulated
 from kube32_sim.kubelet.runtime.explain import (
@@ -325,7 +325,7 @@ class ConditionWaiter:
             yield from forecast.explain_failures(nodes or forecast.list_nodes_of(pods))
         if self._target.resource == NODES and self._keyword.lower() in _READY_CONDITIONS:
             for node in waiting:
-                yield from (f"node {get_name(node)}: {text}" for text in describe_node_mistakes(engine.registry, node))
+                yield from (f"node {get_name(node)}: {text}" for text in describe_missing_ready_condition(node))
         # What keeps a pod from running does not explain why nobody has deleted it.
         suspects = list(filter(is_terminating, pods)) if self._keyword == "delete" else pods
         yield from advisor.iter_hints(suspects)

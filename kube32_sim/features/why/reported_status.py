@@ -16,13 +16,18 @@ _PHASES = ("Pending", "Running", "Succeeded", "Failed", "Unknown")
 
 def describe_node_mistakes(registry: Registry, node: JsonObject) -> list[str]:
     """Return what is wrong with a node's status, and with the latest report of it."""
-    lines = [*registry.report_problems.describe(node), *_describe_conditions(node)]
-    if not find_condition(node, "Ready"):
-        lines.append(
-            f"the node has no Ready condition, so it is not ready; its kubelet must report {READY_CONDITION} in "
-            "status.conditions, with these capital letters"
-        )
-    return lines
+    problems = registry.report_problems.describe(node)
+    return [*problems, *_describe_conditions(node), *describe_missing_ready_condition(node)]
+
+
+def describe_missing_ready_condition(node: JsonObject) -> list[str]:
+    """Return a line if a node's kubelet has not reported the Ready condition."""
+    if find_condition(node, "Ready"):
+        return []
+    return [
+        f"the node has no Ready condition, so it is not ready; its kubelet must report {READY_CONDITION} in "
+        "status.conditions, with these capital letters"
+    ]
 
 
 def describe_pod_mistakes(registry: Registry, pod: JsonObject) -> list[str]:

@@ -296,9 +296,10 @@ def test_wait_for_a_node_asks_for_a_ready_report_while_its_lease_is_fresh(fleet:
     assert "Ready=True" not in str(raised.value)
 
 
-def test_wait_for_a_node_that_has_only_ever_renewed_its_lease_asks_for_a_ready_report(fleet: Kube32) -> None:
+@pytest.mark.parametrize("conditions", [[], [{"type": "DiskPressure", "status": "false"}]], ids=["none", "other"])
+def test_wait_for_a_node_without_a_ready_condition_asks_for_it(fleet: Kube32, conditions: list[JsonObject]) -> None:
     client = BlockingClient(fleet)
-    client.create(NODES, "", {"metadata": {"name": "desk"}})
+    client.create(NODES, "", {"metadata": {"name": "desk"}, "status": {"conditions": conditions}})
     spec = {"leaseDurationSeconds": 15, "renewTime": "2026-01-01T00:00:00.000000Z"}
     client.create(LEASES, "kube-node-lease", {"metadata": {"name": "desk"}, "spec": spec})
     with pytest.raises(TimeoutError, match=r"hint: node desk: the node has no Ready condition.* kubelet must report"):
