@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from typing import NamedTuple
 
 from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.types import JsonObject
@@ -21,6 +22,31 @@ _RUNTIME_STRUCTURES = 1168
 _CODE_PAGE = 4076  # bytes of compiled code that share one header
 _CODE_PAGE_HEADER = 32
 _ALLOCATION_UNIT = 8  # An allocation is rounded up to this, and has a header of the same size.
+
+
+class Charge(NamedTuple):
+    """The bytes that a board takes for a running pod, including the overhead.
+
+    A board whose PSRAM is separate takes `memory` and `psram`. Any other board has one pool, and takes `pooled`.
+    """
+
+    memory: int
+    psram: int
+    pooled: int
+
+
+def compute_charge(spec: JsonObject, overhead: int | None) -> Charge:
+    """Return what a board charges for a pod spec. `overhead` is a result of `select_overhead`."""
+    memory, psram = read_linear_memory(spec.get("containers") or ())
+    extra = read_overhead(spec) if overhead is None else overhead
+    return Charge(memory + extra, psram, max(memory, psram) + extra)
+
+
+def select_overhead(*, is_in_spec: bool, strict: bool) -> int | None:
+    """Return the bytes that boards add to every pod's charge, or None if they add the pod's `spec.overhead`."""
+    if is_in_spec:
+        return None
+    return RUNTIME_OVERHEAD if strict else 0
 
 
 def read_linear_memory(containers: Iterable[JsonObject]) -> tuple[int, int]:

@@ -13,7 +13,7 @@ from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.requests import Amounts
 from kube32_sim.apis.kube32.i2c_devices import I2C_DEVICE
-from kube32_sim.apis.kube32.memory import RUNTIME_OVERHEAD, estimate_module_overhead, read_linear_memory, read_overhead
+from kube32_sim.apis.kube32.memory import compute_charge, estimate_module_overhead, read_linear_memory, select_overhead
 from kube32_sim.apis.kube32.node_files import CARD_RESOURCE
 from kube32_sim.apis.kube32.peripherals import PIN_RESOURCES, PSRAM
 from kube32_sim.kubelet.board.firewall import BusInUseError, FirewallError, HardwareClaims, UnitAllocator, read_claims
@@ -92,14 +92,13 @@ def _check_pod_limit(context: NodeContext) -> Rejection | None:
 class BoardLedger(ResourceLedger):
     """The memory, pins and buses that running pods hold on a board.
 
-    If the board type is unknown, pins and buses are only counted instead of being tracked individually. `overhead`
-    is the number of bytes that each pod takes in addition to its linear memory. A firmware that sets `spec.overhead`
-    counts that instead.
+    If the board type is unknown, pins and buses are only counted instead of being tracked individually. With `strict`,
+    each pod also takes the memory of the Wasm runtime. A firmware that sets `spec.overhead` counts that instead.
     """
 
-    def __init__(self, node_type: NodeType, overhead: int = 0) -> None:
+    def __init__(self, node_type: NodeType, *, strict: bool = False) -> None:
         super().__init__(node_type)
-        self._overhead = overhead
+        self._overhead = select_overhead(is_in_spec=node_type.firmware.sets_overhead, strict=strict)
         self._sharers: list[ResourceGrant] = []  # the grants that share an I2C bus
 
     def add(self, grant: ResourceGrant) -> None:
@@ -165,13 +164,12 @@ class BoardLedger(ResourceLedger):
 
     def _compute_memory_usage(self, spec: JsonObject) -> Amounts:
         """Return the bytes that a pod takes from memory and from PSRAM."""
-        memory, psram = read_linear_memory(spec.get("containers") or ())
-        overhead = read_overhead(spec) if self._node_type.firmware.sets_overhead else self._overhead
+        charge = compute_charge(spec, self._overhead)
         if PSRAM not in self._total:
-            return {"memory": max(memory, psram) + overhead}
+            return {"memory": charge.pooled}
         if self._node_type.chip is not None and self._node_type.chip.shared_pool:
-            return dict.fromkeys(("memory", PSRAM), max(memory, psram) + overhead)
-        return {"memory": memory + overhead, PSRAM: psram}
+            return dict.fromkeys(("memory", PSRAM), charge.pooled)
+        return {"memory": charge.memory, PSRAM: charge.psram}
 
     def _allocate(self, pod: JsonObject, memory: Amounts, claims: HardwareClaims, *, running: bool) -> ResourceGrant:
         if not claims.named and not claims.counts and I2C_DEVICE not in get_annotations(pod):
@@ -219,7 +217,7 @@ def compute_board_usage(
     """
     used = Counter[str]()
     if node_type is not None:
-        ledger = BoardLedger(node_type, RUNTIME_OVERHEAD if strict else 0)
+        ledger = BoardLedger(node_type, strict=strict)
         for amounts in ledger.list_usage([ledger.restore(pod) for pod in pods]):
             used.update(amounts)
         return dict(used)

@@ -6,7 +6,6 @@ from functools import partial
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_terminating
-from kube32_sim.apis.kube32.memory import RUNTIME_OVERHEAD
 from kube32_sim.apis.kube32.modules import find_module_source
 from kube32_sim.apis.sim.annotations import NodeFault
 from kube32_sim.kubelet.board import admission, lifecycle
@@ -56,7 +55,7 @@ class BoardPlatform(Platform):
         self._rules = rules
 
     def create_ledger(self) -> ResourceLedger:
-        return admission.BoardLedger(self._node_type, RUNTIME_OVERHEAD if self._rules.loads_modules else 0)
+        return admission.BoardLedger(self._node_type, strict=self._rules.loads_modules)
 
     def on_fault_change(self, before: NodeFault, context: NodeContext) -> None:
         """Do nothing, because a board has neither an eviction manager nor a graceful shutdown."""

@@ -203,7 +203,7 @@ def test_imported_board_checks_only_counts() -> None:
 )
 def test_runtime_overhead_is_added_to_the_memory_of_each_pod(name: str, expected: dict[str, int]) -> None:
     node_type = get_builtin_node_types()[name]
-    assert admit(BoardLedger(node_type, overhead=20 * KIB), pod_claiming("psram=4Ki")).amounts == expected
+    assert admit(BoardLedger(node_type, strict=True), pod_claiming("psram=4Ki")).amounts == expected
 
 
 def test_board_usage_counts_the_pins_of_buses_only_for_a_known_board() -> None:

@@ -103,6 +103,6 @@ def _lacks_room(
     placed_keys = set(map(get_namespace_and_name, placed))
     others = (pod for pod in pods_on(node["metadata"]["name"]) if get_namespace_and_name(pod) not in placed_keys)
     running = [pod for pod in others if is_running(pod) and not is_terminating(pod)]
-    ledger = BoardLedger(node_type, RUNTIME_OVERHEAD)
+    ledger = BoardLedger(node_type, strict=True)
     needed = sum(ledger.restore(pod).amounts["memory"] for pod in (*running, *placed))
     return needed > node_type.compute_allocatable()["memory"]
