@@ -56,7 +56,9 @@ def create_scheduler(options: ServeOptions, profile: Profile, store: Store) -> S
     """Create the scheduler and subscribe it to the store. Return None if the scheduler is disabled."""
     if "scheduler" not in profile.controllers:
         return None
-    algorithm = create_algorithm(profile.scheduler, options.scheduler_config, profile.firmware)
+    algorithm = create_algorithm(
+        profile.scheduler, options.scheduler_config, profile.firmware, strict=profile.kubelet.loads_modules
+    )
     scheduler = build_scheduler(algorithm, options.reconcile_interval)
     scheduler.follow(store)
     return scheduler

@@ -178,8 +178,10 @@ class PreviewControlPlane:
 
 
 def _derive_options(spec: ControlPlaneSpec, parent: ServeOptions | None) -> ServeOptions:
-    # A preview reports only the final state, so pods can start and stop without the usual delays.
-    options = ServeOptions(nodes=0, clock="virtual", pod_start_latency=0, pod_stop_latency=0)
+    options = ServeOptions(nodes=0, clock="virtual")
+    if not spec.delays_pods:
+        # A preview reports only the final state, so pods can start and stop without the usual delays.
+        options = replace(options, pod_start_latency=0, pod_stop_latency=0)
     options = replace(options, profile=spec.profile.system, scheduler_profile=spec.profile.scheduler)
     if not spec.is_simulator and spec.profile.is_upstream:
         return replace(

@@ -41,7 +41,8 @@ class NodeTable:
             return None
         return dict.fromkeys(self._journal[position - self._journal_offset :])
 
-    def _mark_changed(self, name: str) -> None:
+    def mark_changed(self, name: str) -> None:
+        """Invalidate the results that have been derived from a node."""
         if len(self._journal) > 4 * len(self.nodes) + JOURNAL_SLACK:
             half = len(self._journal) // 2
             del self._journal[:half]
@@ -56,24 +57,24 @@ class NodeTable:
             return
         self._reindex(old, node)
         self.layout += old is None or old.zone != node.zone
-        self._mark_changed(node.name)
+        self.mark_changed(node.name)
 
     def drop(self, name: str) -> None:
         old = self.nodes.pop(name, None)
         if old is not None:
             self._reindex(old, None)
             self.layout += 1
-            self._mark_changed(name)
+            self.mark_changed(name)
 
     def release(self, node: Node, amounts: Amounts) -> None:
         """Add `amounts` to a node's free resources."""
         node.free = tuple(map(int.__add__, node.free, amounts))
-        self._mark_changed(node.name)
+        self.mark_changed(node.name)
 
     def reserve(self, node: Node, amounts: Amounts) -> None:
         """Subtract `amounts` from a node's free resources."""
         node.free = tuple(map(int.__sub__, node.free, amounts))
-        self._mark_changed(node.name)
+        self.mark_changed(node.name)
 
     def _reindex(self, old: Node | None, new: Node | None) -> None:
         if old is not None:

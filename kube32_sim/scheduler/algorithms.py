@@ -34,11 +34,13 @@ def load_algorithm(name: str) -> type[SchedulingAlgorithm]:
 
 
 def create_algorithm(
-    name: str, document: ConfigDocument | None = None, firmware: Firmware = BASELINE
+    name: str, document: ConfigDocument | None = None, firmware: Firmware = BASELINE, *, strict: bool = False
 ) -> SchedulingAlgorithm:
     """Create an algorithm. `document` is a `--scheduler-config`, whose warnings are logged."""
     if document is None:
         create: Callable[..., SchedulingAlgorithm] = load_algorithm(name)
+        if name == "kestrel":
+            return create(firmware, strict=strict)
         return create() if name == "kubernetes" else create(firmware)
     # A late import saves about 7 ms for clusters with another scheduler.
     from kube32_sim.scheduler.kubernetes.algorithm import KubernetesAlgorithm

@@ -72,6 +72,7 @@ class PodInfo:
         preemption: The pod's latest preemption, if the algorithm places its victims again.
         seq: Sequence number of the pod's first assignment to a node, or 0. Preemption prefers newer victims.
         assumed: The pod counts on `node`, but is not bound yet.
+        is_preemptor: The pod is nominated, or has been bound since then and its kubelet has not tried it yet.
     """
 
     key: str
@@ -91,6 +92,7 @@ class PodInfo:
     preemption: Preemption | None = None
     seq: int = 0
     assumed: bool = False
+    is_preemptor: bool = False
 
     @property
     def attempt_key(self) -> tuple[str, int | None]:
@@ -144,7 +146,8 @@ class ResourceModel:
     """Conversion of API objects to the records that an algorithm evaluates.
 
     Attributes:
-        resources: Kubernetes resource names, in the order of every `Amounts` tuple. Internal amounts may follow.
+        resources: Kubernetes resource names, in the order of every `Amounts` tuple. Internal amounts may follow,
+            whose resources only `policy.fitted` names.
         read_pod: Returns a Pod's requirements. Also receives its previous record if the generation is unchanged.
         schedules_all_pods: Schedule pods regardless of their `spec.schedulerName` and `spec.schedulingGates`.
         scheduler_names: Otherwise, the values of `spec.schedulerName` to schedule.
@@ -152,6 +155,7 @@ class ResourceModel:
         remembers_reported_pods: Keep crediting a pod that changes or leaves, until its board reports again. Otherwise
             the board looks fuller than it is for that long, and a preemption would evict more pods than it needs.
         requeues_victims: A preempted pod without a controller is placed again.
+        counts_charges: Decisions depend on which pods hold memory on a board, and which wait for it.
         load_order: Sort key that recovers the binding order of stored pods, if the order matters.
         related_kinds: The kinds besides Node and Pod that the algorithm reads.
         constant_resources: The resources from which no node is taken to subtract its pods. A node's annotations
@@ -167,6 +171,7 @@ class ResourceModel:
     capacity_is_allocatable: bool = False
     remembers_reported_pods: bool = False
     requeues_victims: bool = False
+    counts_charges: bool = False
     load_order: Callable[[JsonObject], tuple[str, int, str]] | None = None
     related_kinds: Mapping[GroupResource, str] = field(default_factory=dict)
     constant_resources: tuple[str, ...] = ()
@@ -198,6 +203,7 @@ class SchedulerCache:
         table: Nodes with their remaining resources.
         waiting: Pending pods by key.
         victims: The preempted pods that are stopping in order to be requeued, or have just been requeued, by key.
+        preemptors: The pods for which `PodInfo.is_preemptor` is true, by key.
         unsupported: Bound pods that have unsupported anti-affinity terms, by key.
         priorities: Number of assigned pods by priority.
         position: Increases with every change that can affect a decision. A rollback restores it.
@@ -212,6 +218,7 @@ class SchedulerCache:
         self.pods: dict[str, PodInfo] = {}
         self.waiting: dict[str, PodInfo] = {}
         self.victims: dict[str, PodInfo] = {}
+        self.preemptors: dict[str, PodInfo] = {}
         self.unsupported: dict[str, PodInfo] = {}
         self.priorities: Counter[int] = Counter()
         self.position = 0
@@ -278,7 +285,7 @@ class SchedulerCache:
         self.table.unschedulable_counts[reason] += bool(reason)
         node.unschedulable_reason = reason
         node.taints = taints
-        self.table.release(node, (0,) * len(node.free))  # Invalidates incremental results.
+        self.table.mark_changed(name)
         self.position += 1
 
     def load(self, nodes: Iterable[StoredObject], pods: Iterable[StoredObject]) -> None:
@@ -338,7 +345,7 @@ class SchedulerCache:
 
     def put_node(self, obj: JsonObject, revision: int) -> None:
         constant = (*self.model.constant_resources, *list_constant_resources(obj))
-        indexes = tuple(index for index, name in enumerate(self.model.resources) if name in constant)
+        indexes = tuple(index for index, name in enumerate(self.model.policy.fitted) if name in constant)
         info = NodeInfo(self.model.read_node(obj), revision, reports_free_resources(obj), indexes)
         old = self._nodes.get(info.node.name)
         if self.model.remembers_reported_pods and old is not None and info.is_edit_of(old):
@@ -380,6 +387,10 @@ class SchedulerCache:
 
     def is_board(self, name: str) -> bool:
         return self._nodes[name].reports_free_resources
+
+    def awaits_report(self, name: str) -> bool:
+        """Return whether a board's latest report includes a pod that has changed or left since."""
+        return bool(self._nodes[name].changed_pods)
 
     def get_topology_domains(self, label: str) -> dict[str | None, list[str]]:
         """Return sorted node names, grouped by the nodes' value of a label.
@@ -471,6 +482,8 @@ class SchedulerCache:
             pod.seq = previous.seq
         if pod.is_requeued:
             pod.order = (pod.order[0], "", pod.seq)
+        awaits_kubelet = bool(pod.node) and pod.unsettled and not pod.started
+        pod.is_preemptor = bool(pod.nominated) or (awaits_kubelet and key in self.preemptors)
         self._set_pod(pod.key, pod)
 
     def assume_pod(self, key: str, node: str) -> None:
@@ -503,6 +516,7 @@ class SchedulerCache:
         if old is not None:
             self.waiting.pop(key, None)
             self.victims.pop(key, None)
+            self.preemptors.pop(key, None)
             self.unsupported.pop(key, None)
             if source:
                 del self._assigned[source][key]
@@ -518,6 +532,8 @@ class SchedulerCache:
                 self.waiting[key] = new
             if new.preemption and (new.terminating or new.is_newly_requeued):
                 self.victims[key] = new
+            if new.is_preemptor:
+                self.preemptors[key] = new
             if new.node and new.requirements.unsupported_terms:
                 self.unsupported[key] = new
             if target:
@@ -525,8 +541,16 @@ class SchedulerCache:
             if info := self._nodes.get(target):
                 if rebind:
                     self._bind_stored(new, info.node)
+                elif old is not None and self.model.counts_charges and info.reports_free_resources:
+                    self._note_progress(old, new)
                 self._adjust_capacity(info, new, 1)
         self.position += rebind and bool(source or target or (old and new))
+
+    def _note_progress(self, old: PodInfo, new: PodInfo) -> None:
+        """Mark a pod's board as changed if the pod has started or is stopping, which affects who gets memory there."""
+        if (old.unsettled, old.terminating, old.is_preemptor) != (new.unsettled, new.terminating, new.is_preemptor):
+            self.table.mark_changed(new.node or new.nominated)
+            self.position += 1
 
     def _adjust_capacity(self, info: NodeInfo, pod: PodInfo, sign: int) -> None:
         """Update a node's table entry after a pod was added (`sign` is 1) or removed (`sign` is -1).

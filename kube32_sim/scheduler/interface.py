@@ -8,7 +8,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections import Counter
 from collections.abc import Collection
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import ClassVar, Literal
 
 from kube32_sim.apimachinery.types import JsonObject
@@ -39,6 +39,7 @@ class Decision:
         deallocate: A ResourceClaim whose allocation keeps the pod off the nodes that would fit it, or "".
         reason: The reason of an unschedulable pod's PodScheduled condition. None if the failure is not reported,
             because the pod is waiting for its ResourceClaims.
+        spec: The constraints that the nodes were filtered by, if they can be stricter than the pod's own.
     """
 
     node: str | None
@@ -51,6 +52,7 @@ class Decision:
     resource_claims: tuple[tuple[str, JsonObject | None], ...] = ()
     deallocate: str = ""
     reason: Literal["Unschedulable", "SchedulerError"] | None = "Unschedulable"
+    spec: PodSpec | None = field(default=None, compare=False, repr=False)
 
 
 class SchedulingAlgorithm(ABC):
@@ -127,6 +129,10 @@ class SchedulingAlgorithm(ABC):
             self.cache.forget(reservation)
             return self.decide(pod.requirements.spec, nominated)
 
+    def build_checked_spec(self, pod: PodInfo) -> PodSpec:
+        """Return the constraints that a node must meet now to get a pod."""
+        return pod.requirements.spec
+
     def explain(self, pod: PodInfo, nodes: Collection[Node]) -> dict[str, str]:
         """Return each node's reason for rejecting the pod, or "" if it fits."""
         if reason := self.find_unsupported_reason(pod):
@@ -134,7 +140,7 @@ class SchedulingAlgorithm(ABC):
         with self.cache.transaction():
             if reservation := self.cache.get_assigned_pod(pod.key):
                 self.cache.forget(reservation)
-            rejected = self.run_filters(pod.requirements.spec, nodes)
+            rejected = self.run_filters(self.build_checked_spec(pod), nodes)
         return {node.name: rejected.get(node.name, "") for node in nodes}
 
     def describe(self, decision: Decision) -> Placement:

@@ -32,22 +32,24 @@ class PolicyAlgorithm(SchedulingAlgorithm):
 
     def decide(self, spec: PodSpec, nominated: Node | None = None) -> Decision:
         cache = self.cache
-        if nominated is not None:
-            if not self.run_filters(spec, (nominated,)):
-                return Decision(nominated.name)
-        elif (last := self._last_failure) and last.position == cache.position and last.spec == spec:
+        last = self._last_failure
+        if nominated is None and last and last.position == cache.position and last.spec == spec:
             return last.decision  # The next replica of a workload fails for the same reasons.
-
-        if best := self.select_node(spec):
-            score, node = best
-            return Decision(node.name, score=score)
-
-        message = format_fit_error(self.count_rejections(spec), len(cache.table.nodes))
-        node_name, victims = self.find_preemption(spec, nominated) or ("", ())
-        decision = Decision(None, message, nominated=node_name, victims=victims)
-        if not cache.in_transaction:  # A rollback reuses `position` values, which would make this entry stale.
+        decision = self._compute_decision(spec, nominated)
+        # A rollback reuses `position` values, which would make an entry from a transaction stale.
+        if decision.node is None and not cache.in_transaction:
             self._last_failure = _Failure(cache.position, spec, decision)
         return decision
+
+    def _compute_decision(self, spec: PodSpec, nominated: Node | None) -> Decision:
+        if nominated is not None and not self.run_filters(spec, (nominated,)):
+            return Decision(nominated.name)
+        if best := self.select_node(spec):
+            score, node = best
+            return Decision(node.name, score=score, spec=spec)
+        message = format_fit_error(self.count_rejections(spec), len(self.cache.table.nodes))
+        node_name, victims = self.find_preemption(spec, nominated) or ("", ())
+        return Decision(None, message, nominated=node_name, victims=victims, spec=spec)
 
     def select_node(self, spec: PodSpec) -> tuple[int, Node] | None:
         return self.cache.picker.choose(spec.request, self.build_affinity_filter(spec))
@@ -83,7 +85,7 @@ class PolicyAlgorithm(SchedulingAlgorithm):
         shortages = {}
         for node in self.cache.table.nodes.values():
             lacking = [
-                self.model.resources[index] for index, least, _ in spec.request.checks if node.free[index] < least
+                self.model.policy.fitted[index] for index, least, _ in spec.request.checks if node.free[index] < least
             ]
             if lacking and passes_static_filters(self.model.policy, spec.request, node):
                 shortages[node.name] = lacking

@@ -18,11 +18,13 @@ from kube32_controllers.common.preemption import plan_nomination, plan_preemptio
 from kube32_controllers.common.scheduler import build_unschedulable_actions
 from kube32_controllers.kube32.scheduler import BoardScheduler
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, parse_time
-from kube32_sim.apimachinery.meta import get_controller_of, get_namespaced_name
+from kube32_sim.apimachinery.meta import get_controller_of, get_namespaced_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.node_state import has_simulated_kubelet
 from kube32_sim.apis.sim.annotations import PREEMPTED, Preemption, without_preemption
-from kube32_sim.client import PODS
+from kube32_sim.client import NODES, PODS
 from kube32_sim.client.runtime.controller import Action, Lister, ReconcileResult
+from kube32_sim.kestrel.models import PodSpec
 from kube32_sim.scheduler.cache import PodInfo
 from kube32_sim.scheduler.interface import Decision, SchedulingAlgorithm
 
@@ -58,13 +60,12 @@ class KestrelScheduler(BoardScheduler):
         if decision.victims:
             self._chosen_victims[get_namespaced_name(pod)] = decision.victims
         elif decision.node and (victims := self._list_unplaced_victims(parse_time(now))):
-            return self._schedule_after(victims, info)
+            return self._schedule_after(victims, decision.spec or info.requirements.spec)
         return decision
 
-    def _schedule_after(self, victims: list[PodInfo], info: PodInfo) -> Decision:
+    def _schedule_after(self, victims: list[PodInfo], spec: PodSpec) -> Decision:
         """Of the nodes that fit a pod now, select the one that will be best once the victims have moved."""
         cache = self.cache
-        spec = info.requirements.spec
         rejected = self.algorithm.run_filters(spec, cache.table.nodes.values())
         with cache.transaction():
             for victim in victims:
@@ -74,6 +75,7 @@ class KestrelScheduler(BoardScheduler):
                 if best := self.algorithm.select_node_for_victim(victim.requirements.spec):
                     cache.assume(cache.new_pod(victim.requirements.spec), best[1].name)
             nodes = [node for node in cache.table.nodes.values() if node.name not in rejected]
+            self.algorithm.board_memory.refresh()
             scores, _ = self.algorithm.evaluate(spec, nodes)
         if not scores:
             return Decision(None, VICTIMS_GO_FIRST)
@@ -136,5 +138,11 @@ class KestrelScheduler(BoardScheduler):
             started, revision, _ = self.cache.model.load_order(victim)
             return {PREEMPTED: Preemption(get_namespaced_name(pod), parse_time(now), started, revision).format()}
 
+        nominated = get_nested(pod, "status.nominatedNodeName")
+        abandoned = lister.get(NODES, "", nominated) if nominated and nominated != decision.nominated else None
+        if abandoned is not None and not has_simulated_kubelet(abandoned):
+            # The script may have freed less than the charges of the victims. If they return, their charges must not
+            # pass for memory that another eviction could free.
+            self.algorithm.board_memory.record_total(nominated)
         evictions = plan_preemptions(pod, decision, lister, now=now, annotate=build_record)
         return *plan_nomination(pod, decision, now), *evictions

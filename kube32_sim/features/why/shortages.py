@@ -1,9 +1,17 @@
 """Show what a pending pod needs beside what the nodes have free, as the scheduler counts both."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+from typing import NamedTuple
 
 from kube32_sim.features.amounts import format_quantity
+from kube32_sim.kestrel.models import Node, PodSpec
 from kube32_sim.scheduler.interface import SchedulingAlgorithm
+
+
+class _Shortage(NamedTuple):
+    node: str
+    needed: int
+    free: int
 
 
 def describe_shortages(algorithm: SchedulingAlgorithm, pod_key: str) -> Iterator[str]:
@@ -13,15 +21,28 @@ def describe_shortages(algorithm: SchedulingAlgorithm, pod_key: str) -> Iterator
     # The request of a nominated pod has already been subtracted from what its node has free.
     if pod is None or cache.get_assigned_pod(pod_key) or algorithm.find_unsupported_reason(pod):
         return
-    spec = pod.requirements.spec
+    spec = algorithm.build_checked_spec(pod)
     shortages = algorithm.list_shortages(spec)
     if not all(algorithm.explain(pod, cache.table.nodes.values()).values()):
         return  # The pod fits now, and is only waiting for the next scheduling attempt.
     for index, resource in enumerate(algorithm.model.resources):
-        free = {name: cache.table.nodes[name].free[index] for name in sorted(shortages) if resource in shortages[name]}
-        if free and resource != "pods":  # "Too many pods" needs no amounts.
-            node, most = max(free.items(), key=lambda item: item[1])
+        nodes = [cache.table.nodes[name] for name in sorted(shortages) if resource in shortages[name]]
+        if nodes and resource != "pods":  # "Too many pods" needs no amounts.
+            # Kestrel can check several amounts of one resource, such as the request and what a board charges.
+            fitted = algorithm.model.policy.fitted
+            indexes = [other for other, _, _ in spec.request.checks if fitted[other] == resource] or [index]
+            closest = min((_find_worst_shortage(spec, node, indexes) for node in nodes), key=_get_deficit)
             yield (
-                f"not enough {resource}: the pod needs {format_quantity(resource, spec.request.amounts[index])}, "
-                f"and node {node} comes closest with {format_quantity(resource, max(most, 0))} free"
+                f"not enough {resource}: the pod needs {format_quantity(resource, closest.needed)}, "
+                f"and node {closest.node} comes closest with {format_quantity(resource, max(closest.free, 0))} free"
             )
+
+
+def _find_worst_shortage(spec: PodSpec, node: Node, indexes: Iterable[int]) -> _Shortage:
+    return max(
+        (_Shortage(node.name, spec.request.amounts[index], node.free[index]) for index in indexes), key=_get_deficit
+    )
+
+
+def _get_deficit(shortage: _Shortage) -> int:
+    return shortage.needed - shortage.free

@@ -1,11 +1,19 @@
-"""Schedule Kubernetes pods by Kestrel's rules."""
+"""Schedule Kubernetes pods by Kestrel's rules.
+
+Pods are filtered by their requests, with four exceptions for the pins and memory that they would hold on a board:
+
+- A preemption counts both, and so does the binding of the nominated pod.
+- A waiting victim is bound only where both fit.
+- A pod that could preempt another takes a board on which its memory fits, if it finds one or can make room.
+- No pod is bound to a board on which it would take a preemptor's memory.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Collection
 from dataclasses import replace
+from functools import lru_cache
 
-from kube32_sim.apis.core.node_state import MEMORY_RESOURCES
+from kube32_sim.apis.kube32.memory import select_overhead
 from kube32_sim.kestrel.bindings import get_eviction_sort_key
 from kube32_sim.kestrel.models import Node, PodSpec
 from kube32_sim.kestrel.preemption import PreemptionEvaluator
@@ -13,9 +21,14 @@ from kube32_sim.kestrel.specs import TAINT_EFFECTS
 from kube32_sim.options import BASELINE, Firmware
 from kube32_sim.scheduler.cache import PodInfo
 from kube32_sim.scheduler.interface import Decision, Nomination
-from kube32_sim.scheduler.kestrel.model import MODEL
+from kube32_sim.scheduler.kestrel.board_memory import BoardMemory
+from kube32_sim.scheduler.kestrel.model import build_model
 from kube32_sim.scheduler.kestrel.refusals import list_refusals
-from kube32_sim.scheduler.kestrel.translation.pins import require_free_units, require_held_pins
+from kube32_sim.scheduler.kestrel.translation.held_resources import (
+    require_free_units,
+    require_held_memory,
+    require_held_pins,
+)
 from kube32_sim.scheduler.policy_algorithm import PolicyAlgorithm
 
 
@@ -29,41 +42,67 @@ class KestrelAlgorithm(PolicyAlgorithm):
     )
     honored_taint_effects = TAINT_EFFECTS
 
-    def __init__(self, firmware: Firmware = BASELINE) -> None:
-        self.model = replace(MODEL, constant_resources=MEMORY_RESOURCES if firmware.has_constant_memory else ())
+    def __init__(self, firmware: Firmware = BASELINE, *, strict: bool = False) -> None:
+        self.overhead = select_overhead(is_in_spec=firmware.sets_overhead, strict=strict)
+        self.model = build_model(firmware, self.overhead)
         super().__init__()
+        self.board_memory = BoardMemory(self.cache)
         self._preemption = PreemptionEvaluator(self.cache.bindings, self.cache.picker)
 
     def find_unsupported_reason(self, pod: PodInfo) -> str:
         return "; ".join(map(str, list_refusals(self.cache, pod.requirements, pod.key)))
 
     def schedule(self, pod: PodInfo) -> Decision:
-        return super().schedule(_restrict_if_requeued(pod))
+        if pod.is_requeued:
+            pod = replace(pod, requirements=replace(pod.requirements, spec=self.build_checked_spec(pod)))
+        return super().schedule(pod)
 
-    def explain(self, pod: PodInfo, nodes: Collection[Node]) -> dict[str, str]:
-        return super().explain(_restrict_if_requeued(pod), nodes)
+    def build_checked_spec(self, pod: PodInfo) -> PodSpec:
+        spec = pod.requirements.spec
+        if not pod.is_requeued and not pod.nominated:
+            return self.board_memory.avoid_reserved_memory(spec)
+        self.board_memory.refresh()
+        return _restrict_victim(spec) if pod.is_requeued else require_held_memory(spec, keep_filter=True)
 
     def select_node_for_victim(self, spec: PodSpec) -> tuple[int, Node] | None:
         """Return the score and the node that a pod would get if it were a waiting victim, or None if none fits."""
-        return self.select_node(require_free_units(spec, keep_filter=True))
+        self.board_memory.refresh()
+        return self.select_node(_restrict_victim(spec))
 
-    def decide(self, spec: PodSpec, nominated: Node | None = None) -> Decision:
+    def _compute_decision(self, spec: PodSpec, nominated: Node | None) -> Decision:
         if nominated is not None:
             # The kubelet would reject a preemptor that is bound while a victim still holds pins that it needs.
             spec = require_held_pins(spec, keep_filter=True)
-        return super().decide(spec, nominated)
+        if nominated is not None or self._may_preempt(spec):
+            self.board_memory.refresh()
+            # The filters make a preemptor wait until its board has confirmed what the victims freed. After that, they
+            # could block it forever, because they also count the requests of pods that cannot start.
+            keep_filter = nominated is None or self.cache.awaits_report(nominated.name)
+            decision = super()._compute_decision(require_held_memory(spec, keep_filter=keep_filter), nominated)
+            if decision.node or decision.nominated:
+                return decision
+            spec = replace(spec, preempts=False)
+        return super()._compute_decision(self.board_memory.avoid_reserved_memory(spec), None)
+
+    def _may_preempt(self, spec: PodSpec) -> bool:
+        return spec.preempts and min(self.cache.priorities, default=spec.priority) < spec.priority
 
     def find_preemption(self, spec: PodSpec, nominated: Node | None = None) -> Nomination | None:
         """Return the node whose most important victim has the lowest priority, and then the fewest victims."""
-        if not spec.preempts or min(self.cache.priorities, default=spec.priority) >= spec.priority:
+        if nominated is None and not self._may_preempt(spec):
             return None
         # The filters only count buses, but a pod that names bus 0 gains nothing if the holder of bus 1 is evicted.
-        spec = require_free_units(spec)
+        spec = require_held_memory(require_free_units(spec))
         if nominated is not None and self._fits_after_termination(spec, nominated):
             return nominated.name, ()  # The earlier victims are still terminating, so evict no others.
+        if not self._may_preempt(spec):
+            return None
+        self.board_memory.refresh()
         if best := self.select_node(spec):
-            return best[1].name, ()  # A pod has left, and its board has not reported the freed pins yet.
+            return best[1].name, ()  # A pod has left, and its board has not reported the freed resources yet.
+        self.board_memory.expect_evictions(spec.priority)
         found = self._preemption.find_preemption(self.cache.new_pod(spec))
+        self.board_memory.refresh()
         if found is None:
             return None
         node, victims = found
@@ -75,12 +114,12 @@ class KestrelAlgorithm(PolicyAlgorithm):
             for key, pod in list(cache.bindings.get_pods_on_node(node.name).items()):
                 if pod.spec.priority < spec.priority and key in cache.pods and cache.pods[key].terminating:
                     cache.forget(pod)
+            self.board_memory.refresh()
             return not self.run_filters(spec, (node,))
 
 
-def _restrict_if_requeued(pod: PodInfo) -> PodInfo:
-    """Return a waiting victim as a pod that never preempts, and that waits for its pins instead of failing."""
-    if not pod.is_requeued:
-        return pod
-    spec = replace(require_free_units(pod.requirements.spec, keep_filter=True), preempts=False)
-    return replace(pod, requirements=replace(pod.requirements, spec=spec))
+@lru_cache(maxsize=1024)
+def _restrict_victim(spec: PodSpec) -> PodSpec:
+    """Return the spec of a waiting victim, which never preempts, and waits for a board on which it can start."""
+    spec = require_held_memory(require_free_units(spec, keep_filter=True), keep_filter=True)
+    return replace(spec, preempts=False)

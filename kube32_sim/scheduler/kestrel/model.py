@@ -4,22 +4,24 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
+from functools import partial
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.node_state import MEMORY_RESOURCES
 from kube32_sim.kestrel.models import Node
 from kube32_sim.kestrel.policies import KESTREL
+from kube32_sim.options import Firmware
 from kube32_sim.scheduler.cache import PodInfo, PodRequirements, ResourceModel
 from kube32_sim.scheduler.kestrel.translation.affinity import (
     build_pod_labels,
 )
+from kube32_sim.scheduler.kestrel.translation.held_resources import FILTERED_RESOURCES, FITTED_RESOURCES
 from kube32_sim.scheduler.kestrel.translation.objects import (
-    FITTED_RESOURCES,
     get_binding_sort_key,
     translate_node,
     translate_pod,
     validate_new_pod,
 )
-from kube32_sim.scheduler.kestrel.translation.pins import PIN_COUNTS
 from kube32_sim.scheduler.kestrel.translation.resources import (
     RESOURCES,
 )
@@ -42,12 +44,12 @@ def _read_node(obj: JsonObject) -> Node:
     return node
 
 
-def _read_pod(pod: JsonObject, previous: PodInfo | None) -> PodRequirements:
+def _read_pod(pod: JsonObject, previous: PodInfo | None, overhead: int | None = 0) -> PodRequirements:
     if previous is not None and _can_reuse_requirements(previous, pod):
         old = previous.requirements
         labels = build_pod_labels(pod)
         return old if old.spec.labels == labels else replace(old, spec=replace(old.spec, labels=labels))
-    result = translate_pod(pod)
+    result = translate_pod(pod, overhead)
     return KestrelRequirements(
         result.spec,
         usage=result.usage,
@@ -77,11 +79,18 @@ def _can_reuse_requirements(previous: PodInfo, pod: JsonObject) -> bool:
 
 MODEL = ResourceModel(
     replace(KESTREL, fitted=FITTED_RESOURCES, scored=RESOURCES),
-    FITTED_RESOURCES[: -len(PIN_COUNTS)],
+    FILTERED_RESOURCES,
     _read_node,
     _read_pod,
     capacity_is_allocatable=True,
     remembers_reported_pods=True,
     requeues_victims=True,
+    counts_charges=True,
     load_order=get_binding_sort_key,
 )
+
+
+def build_model(firmware: Firmware, overhead: int | None) -> ResourceModel:
+    """Return the model for boards that run a firmware, and add `overhead` to a pod's charge."""
+    constant = MEMORY_RESOURCES if firmware.has_constant_memory else ()
+    return replace(MODEL, read_pod=partial(_read_pod, overhead=overhead), constant_resources=constant)

@@ -69,8 +69,9 @@ async def test_anti_affinity_with_expressions_is_honored_without_a_warning(board
 
 
 async def test_preemption_honors_node_affinity_and_expressions(boards: Engine) -> None:
-    await create(boards, objects.pod("first", spec={"nodeName": "cardputer-0"}, labels={"app": "cache"}))
-    await create(boards, objects.pod("second", spec={"nodeName": "cardputer-1"}, labels={"app": "cache"}))
+    small = objects.sized_pod("", "16Ki")["spec"]  # A cardputer has memory for only one pod without a request.
+    await create(boards, objects.pod("first", spec={**small, "nodeName": "cardputer-0"}, labels={"app": "cache"}))
+    await create(boards, objects.pod("second", spec={**small, "nodeName": "cardputer-1"}, labels={"app": "cache"}))
     spec = {"affinity": keep_apart() | avoid_node("cardputer-0"), "priorityClassName": "system-cluster-critical"}
     await create(boards, objects.pod("urgent", spec=spec))
     await boards.advance("1m")

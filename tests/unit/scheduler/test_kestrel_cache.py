@@ -161,6 +161,7 @@ def test_nested_transactions_roll_back_all_changes(seed: int) -> None:
             churn.step()
         pods = [*cache.waiting.values(), cache.read_pod(churn.probe())]
         decisions = [churn.algorithm.schedule(pod) for pod in pods]
+        churn.algorithm.board_memory.refresh()
         before = deepcopy((cache.table.nodes, cache.pods, cache.waiting, cache.priorities, cache.position))
         with cache.transaction():
             if depth:
@@ -168,6 +169,7 @@ def test_nested_transactions_roll_back_all_changes(seed: int) -> None:
             for name in cache.table.nodes:
                 cache.assume(cache.new_pod(pods[-1].requirements.spec), name)
                 cache.restrict_node(name, "lost", ())
+        churn.algorithm.board_memory.refresh()  # The held memory is derived from the pods on demand.
         assert (cache.table.nodes, cache.pods, cache.waiting, cache.priorities, cache.position) == before
         assert [churn.algorithm.schedule(pod) for pod in pods] == decisions
 

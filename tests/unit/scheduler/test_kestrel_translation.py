@@ -8,8 +8,8 @@ from kube32_sim.features.preview.results import CandidatePod, PreviewError
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.kestrel.models import NODE, ZONE, Taint, Term, Toleration
 from kube32_sim.scheduler.kestrel.translation.affinity import NAMESPACE
+from kube32_sim.scheduler.kestrel.translation.held_resources import FILTERED_RESOURCES, UNLIMITED, HeldAmounts
 from kube32_sim.scheduler.kestrel.translation.objects import (
-    FITTED_RESOURCES,
     translate_node,
     translate_pod,
     validate_new_pod,
@@ -32,7 +32,6 @@ from tests.support import objects
 NODE_SPEC = {"cpu": 4000, "mem": 8192, "zone": "a"}
 SMALL = {"requests": {"cpu": 100, "mem": 100}}
 GIB = 2**30
-UNLIMITED_PINS = 2**31  # Only a board limits the pins that its pods hold.
 
 
 def node_to_translate(allocatable=None, capacity=None, labels=None, **spec):
@@ -60,9 +59,19 @@ def test_node_translation_keeps_zone_labels_hard_taints_and_allocatable():
     assert (result.name, result.zone, result.labels) == ("n", "z", labels)
     assert result.taints == (Taint("a", "", "NoSchedule"), Taint("c", "v", "NoExecute"))
     assert result.free == result.capacity
-    capacity = dict(zip(FITTED_RESOURCES, result.capacity, strict=True))
+    capacity = dict(zip(FILTERED_RESOURCES, result.capacity, strict=False))
     nonzero = {name: amount for name, amount in capacity.items() if amount != 0}
-    assert nonzero == {"cpu": 3920, "memory": 7 * GIB, "held pins": UNLIMITED_PINS}
+    assert nonzero == {"cpu": 3920, "memory": 7 * GIB}
+    # Only a board limits the pins and the memory that its pods hold.
+    assert result.capacity[len(FILTERED_RESOURCES) :] == HeldAmounts(
+        pins=UNLIMITED,
+        requested_pins=0,
+        memory=UNLIMITED,
+        pooled_memory=UNLIMITED,
+        requested_memory=7 * GIB,
+        requested_psram=0,
+        memory_capacity=UNLIMITED,
+    )
 
 
 @pytest.mark.parametrize(

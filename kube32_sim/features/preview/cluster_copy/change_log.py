@@ -18,7 +18,7 @@ from kube32_sim.features.preview.results import NodeResult, Workload
 from kube32_sim.features.preview.scheduling.node_results import NodeEvaluator, PluginEvaluator
 from kube32_sim.kubelet.runtime.unsimulated import parse_start_notice
 from kube32_sim.scheduler.cache import PodInfo
-from kube32_sim.scheduler.interface import SchedulingAlgorithm
+from kube32_sim.scheduler.interface import Decision, SchedulingAlgorithm
 from kube32_sim.scheduler.kubernetes.algorithm import KubernetesAlgorithm
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
@@ -202,9 +202,9 @@ class ChangeLog:
             # The kube32 scheduler tells the client why a standalone pod does not fit when the pod is created. Record
             # that first reason, because boards report different free amounts once the earlier pods have started.
             if is_first and not self.is_upstream and get_controller_of(pod) is None:
-                self.refusals[info.uid] = self.evaluate(info, "", None, decision.message)
+                self.refusals[info.uid] = self.evaluate(info, Decision(None, decision.message))
             return
-        record = self.evaluate(info, decision.node or decision.nominated, decision.score, decision.message)
+        record = self.evaluate(info, decision)
         # A pod that is still waiting loses only its nomination, and is not evicted.
         waiting = self.algorithm.cache.waiting
         victims = (self.store.get(PODS.group_resource, key) for key in decision.victims if key not in waiting)
@@ -216,10 +216,11 @@ class ChangeLog:
                 self.preemptors[uid] = f"{pod['metadata']['namespace']}/{pod['metadata']['name']}"
                 self._unreplaced[find_workload(self.store, victim)].append(uid)
 
-    def evaluate(self, info: PodInfo, node: str, score: int | None, message: str) -> SchedulingRecord:
+    def evaluate(self, info: PodInfo, decision: Decision) -> SchedulingRecord:
         """Describe a decision, including the result of each node in the scheduler's current state."""
-        spec = info.requirements.spec
-        record = SchedulingRecord(node, score, message)
+        spec = decision.spec or self.algorithm.build_checked_spec(info)
+        node, score = decision.node or decision.nominated, decision.score
+        record = SchedulingRecord(node, score, decision.message)
         if score is not None and len(tied := self.algorithm.list_nodes_with_score(spec, score)) > 1:
             record.tied = tuple(tied)
         if self.details and not self.algorithm.find_unsupported_reason(info):

@@ -145,11 +145,13 @@ class ClusterCopy:
         self.reserved_names: set[tuple[str, str]] = set()
         self.on_webhook: WebhookStandIn = lambda webhook, request, is_mutating: None
         self.on_pod_created: Callable[[int], object] = int
-        algorithm = create_algorithm(profile, state.scheduler_config, state.firmware)
+        algorithm = create_algorithm(profile, state.scheduler_config, state.firmware, strict=self.is_strict)
         spec = ControlPlaneSpec(
             profile=self.profile,
             algorithm=algorithm,
             binds_daemon_pods=self.profile == state.server_profile and self.profile.overrides_scheduler,
+            # Where a victim's replacement goes depends on whether the preemptor has started on its board by then.
+            delays_pods=algorithm.model.counts_charges and any(map(reports_free_resources, state.nodes)),
             is_simulator=bool(state.server_profile),
             is_strict=self.is_strict,
             firmware=state.firmware,

@@ -147,6 +147,5 @@ def _fits_twice(cluster: ClusterCopy, key: str) -> bool:
     entry = cache.get_assigned_pod(key)
     if entry is None or entry.node is None:
         return key not in cache.waiting
-    return all(
-        amount <= max(free, 0) for amount, free in zip(entry.spec.request.amounts, entry.node.free, strict=False)
-    )
+    requested = entry.spec.request.amounts[: len(cache.model.resources)]
+    return all(amount <= max(free, 0) for amount, free in zip(requested, entry.node.free, strict=False))

@@ -224,7 +224,7 @@ def _has_spare_node(cluster: ClusterCopy, new_nodes: Iterable[str]) -> bool:
     for name in new_nodes:
         pods = cluster.store.list_by_field(PODS, "spec.nodeName", name)
         entries = filter(None, (cache.get_assigned_pod(pod.key) for pod in pods if _has_movable_pod([pod])))
-        requested = _sum_amounts(entry.spec.request.amounts for entry in entries)
+        requested = _sum_amounts(entry.spec.request.amounts[: len(cache.model.resources)] for entry in entries)
         free = _sum_amounts(node.free for node in nodes.values() if node.name != name)
         if all(amount <= available for amount, available in zip(requested, free, strict=False)):
             return True

@@ -6,6 +6,7 @@ import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from functools import partial
 
 from kube32_sim.apimachinery.leniency import UNKNOWN_SUFFIX_MSG
 from kube32_sim.apimachinery.meta import get_name, get_revision
@@ -32,8 +33,8 @@ from kube32_sim.scheduler.cache import (
 from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
 from kube32_sim.scheduler.kestrel.refusals import ZONE_REMEDY, needs_linux
 from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
+from kube32_sim.scheduler.kestrel.translation.held_resources import FITTED_RESOURCES
 from kube32_sim.scheduler.kestrel.translation.objects import (
-    FITTED_RESOURCES,
     PodTranslation,
     Translator,
     get_binding_sort_key,
@@ -70,12 +71,14 @@ def load_kestrel(state: ClusterState, candidates: Sequence[CandidatePod], transl
     )
     if unreadable := [text for text in invalid if text.endswith(UNKNOWN_SUFFIX_MSG) and " (Node " in text]:
         raise PreviewError("\n".join(unreadable))
+    algorithm = KestrelAlgorithm(state.firmware, strict=state.is_strict)
+    translate = partial(translator.translate_pod, overhead=algorithm.overhead)
     translated_nodes = [translator.translate_node(node) for node in state.nodes]
-    new = [_translate_candidate(pod, translator) for pod in candidates]
+    new = [_translate_candidate(pod, translate(pod.obj)) for pod in candidates]
     bound_objects = (
         _with_priority(pod, state) for pod in sorted(filter(_is_bound, state.pods), key=get_binding_sort_key)
     )
-    bound = [TranslatedPod(_describe_bound_pod(pod), pod, translator.translate_pod(pod)) for pod in bound_objects]
+    bound = [TranslatedPod(_describe_bound_pod(pod), pod, translate(pod)) for pod in bound_objects]
     boards = {get_name(node): node for node in state.nodes if reports_free_resources(node)}
     nodes = {node.name: node for node, _ in translated_nodes}
     users = _find_pod_per_topology(new, bound)
@@ -112,7 +115,6 @@ def load_kestrel(state: ClusterState, candidates: Sequence[CandidatePod], transl
                 )
                 reason = UNCOUNTABLE_REASON.format(f"{format_namespaced_name(pod.obj)}: {problem.field}")
                 nodes[host.name] = replace(host, unschedulable_reason=host.unschedulable_reason or reason)
-    algorithm = KestrelAlgorithm()
     for node in nodes.values():
         algorithm.cache.set_node(NodeInfo(node))
     existing = list(_assume_bound_pods(algorithm.cache, bound, state.nodes))
@@ -164,12 +166,12 @@ def check_victim_order(state: ClusterState, placements: Iterable[Placement], war
     warnings.add(Kind.VICTIM_ORDER, (name for name, rank in ranks.items() if rank in tied and name not in victims))
 
 
-def _translate_candidate(pod: CandidatePod, translator: Translator) -> TranslatedPod:
+def _translate_candidate(pod: CandidatePod, translation: PodTranslation) -> TranslatedPod:
     template = "spec.template" if pod.owner else ""
     return TranslatedPod(
         pod.source or f"pod {format_namespaced_name(pod.obj)}",
         pod.obj,
-        translator.translate_pod(pod.obj),
+        translation,
         template,
         pod.volume_paths,
     )

@@ -82,14 +82,17 @@ class NodeEvaluator:
             return f"{taint.key}={taint.value}:{taint.effect}" if taint is not None else ""
         if reason == REASON_NODE_SELECTOR:
             return ", ".join(f"{key}={value}" for key, value in request.selector if node.labels.get(key) != value)
-        shortages = []
+        shortages: dict[str, str] = {}
         for index, required, message in request.checks:
             if required > node.free[index]:
                 amounts = (required, node.free[index], node.capacity[index])
-                requested, free, capacity = (format_quantity(self._model.resources[index], value) for value in amounts)
-                text = f"{requested} requested, {free} free of {capacity}"
-                shortages.append(text if message == reason else f"{message}: {text}")
-        return "; ".join(shortages)
+                requested, free, capacity = (
+                    format_quantity(self._model.policy.fitted[index], value) for value in amounts
+                )
+                verb = "requested" if index < len(self._model.resources) else "needed"
+                text = f"{requested} {verb}, {free} free of {capacity}"
+                shortages.setdefault(message, text if message == reason else f"{message}: {text}")
+        return "; ".join(shortages.values())
 
 
 class PluginEvaluator(NodeEvaluator):

@@ -92,7 +92,7 @@ class TranslationCache(Translator):
     def __init__(self) -> None:
         self._pods: dict[str, tuple[int, JsonObject]] = {}
         self._nodes: dict[str, tuple[int, JsonObject]] = {}
-        self._pod_translations: dict[int, PodTranslation] = {}
+        self._pod_translations: dict[tuple[int, int | None], PodTranslation] = {}
         self._node_translations: dict[int, tuple[Node, list[FieldProblem]]] = {}
         self.pods: list[JsonObject] = []
         self.nodes: list[JsonObject] = []
@@ -104,7 +104,11 @@ class TranslationCache(Translator):
         self.pods = [obj for _, obj in self._pods.values()]
         self.nodes = [obj for _, obj in self._nodes.values()]
         live_ids = {id(obj) for obj in (*self.pods, *self.nodes)}
-        self._pod_translations = {key: value for key, value in self._pod_translations.items() if key in live_ids}
+        self._pod_translations = {
+            (pod_id, overhead): value
+            for (pod_id, overhead), value in self._pod_translations.items()
+            if pod_id in live_ids
+        }
         self._node_translations = {key: value for key, value in self._node_translations.items() if key in live_ids}
 
     def translate_node(self, obj: JsonObject) -> tuple[Node, list[FieldProblem]]:
@@ -115,13 +119,13 @@ class TranslationCache(Translator):
                 self._node_translations[id(obj)] = translation
         return translation
 
-    def translate_pod(self, obj: JsonObject) -> PodTranslation:
-        translation = self._pod_translations.get(id(obj))
+    def translate_pod(self, obj: JsonObject, overhead: int | None) -> PodTranslation:
+        translation = self._pod_translations.get((id(obj), overhead))
         if translation is None:
-            translation = translate_pod(obj)
+            translation = translate_pod(obj, overhead)
             metadata = obj["metadata"]
             if obj is self._pods.get(f"{metadata['namespace']}/{metadata['name']}", (0, None))[1]:
-                self._pod_translations[id(obj)] = translation
+                self._pod_translations[id(obj), overhead] = translation
         return translation
 
 

@@ -22,7 +22,12 @@ from kube32_sim.scheduler.kestrel.translation.affinity import (
     format_namespaced_name,
     parse_required_terms,
 )
-from kube32_sim.scheduler.kestrel.translation.pins import PIN_COUNTS, count_node_pins, count_pod_pins
+from kube32_sim.scheduler.kestrel.translation.held_resources import (
+    FILTERED_RESOURCES,
+    HeldAmounts,
+    count_node_amounts,
+    count_pod_amounts,
+)
 from kube32_sim.scheduler.kestrel.translation.resources import (
     RESOURCES,
     compute_effective_requests,
@@ -39,11 +44,9 @@ from kube32_sim.scheduler.kestrel.translation.unsupported import (
     check_pod_spec,
     find_pinned_node,
 )
-from kube32_sim.scheduler.kube32.model import KUBE32, compute_pod_request, get_container_memory, read_node
+from kube32_sim.scheduler.kube32.model import compute_pod_request, get_container_memory, read_node
 from kube32_sim.scheduler.kubernetes.constraints import parse_node_selector, parse_node_term
 
-FITTED_RESOURCES = ("cpu", *KUBE32.fitted, *PIN_COUNTS)
-"""The order of all amounts. CPU and memory are read as in Kubernetes, and the hardware after them as in kube32."""
 UNSCHEDULABLE = Taint("node.kubernetes.io/unschedulable", "", "NoSchedule")
 """kube-scheduler treats `spec.unschedulable` as this taint, so a pod can tolerate it."""
 PREFER_NO_SCHEDULE = "PreferNoSchedule"
@@ -58,8 +61,8 @@ class Translator:
     def translate_node(self, obj: JsonObject) -> tuple[Node, list[FieldProblem]]:
         return translate_node(obj)
 
-    def translate_pod(self, obj: JsonObject) -> PodTranslation:
-        return translate_pod(obj)
+    def translate_pod(self, obj: JsonObject, overhead: int | None) -> PodTranslation:
+        return translate_pod(obj, overhead)
 
 
 def translate_node(node: JsonObject) -> tuple[Node, list[FieldProblem]]:
@@ -76,7 +79,9 @@ def translate_node(node: JsonObject) -> tuple[Node, list[FieldProblem]]:
     taints = _parse_taints(node)
     problems = list(_validate_node(node))
     amounts = (0, 0) if problems else get_node_allocatable(node)
-    amounts += read_node(node).free[1:] + count_node_pins(node)
+    board = read_node(node)
+    amounts += board.free[1:]
+    amounts += count_node_amounts(node, free=amounts, capacity=board.capacity)
     hard_taints = tuple(taint for taint in taints if taint.effect in TAINT_EFFECTS)
     if (node.get("spec") or {}).get("unschedulable") and UNSCHEDULABLE not in hard_taints:
         hard_taints = (UNSCHEDULABLE, *hard_taints)
@@ -126,8 +131,11 @@ class PodTranslation:
     notes: tuple[FieldProblem, ...]
 
 
-def translate_pod(pod: JsonObject) -> PodTranslation:
-    """Convert a pod to Kestrel's model. For a pod that does not exist yet, also call `validate_new_pod`."""
+def translate_pod(pod: JsonObject, overhead: int | None = 0) -> PodTranslation:
+    """Convert a pod to Kestrel's model. For a pod that does not exist yet, also call `validate_new_pod`.
+
+    `overhead` is what boards add to a pod's charge, as `kube32_sim.apis.kube32.memory.select_overhead` returns it.
+    """
     spec = pod["spec"]
     affinity = parse_required_terms(pod, "podAffinity")
     anti = parse_required_terms(pod, "podAntiAffinity")
@@ -139,7 +147,7 @@ def translate_pod(pod: JsonObject) -> PodTranslation:
         accounting_problems += _find_invalid_quantities(spec) or [FieldProblem("status", str(error))]
     linux_problems = tuple(check_board_only_fields(spec))
     record = PodSpec(
-        _translate_request(spec, amounts, linux_problems),
+        _translate_request(spec, amounts, linux_problems, overhead),
         spec.get("priority") or 0,
         build_pod_labels(pod),
         tuple(parsed.term for parsed in affinity if parsed.term is not None),
@@ -149,10 +157,9 @@ def translate_pod(pod: JsonObject) -> PodTranslation:
     placement_problems = list(check_pod_spec(spec))
     placement_problems += [problem for parsed in (*affinity, *anti) for problem in parsed.problems]
     unsupported_terms = tuple(parsed for parsed in anti if parsed.term is None)
-    memory = compute_effective_pod_requests(spec, get_container_memory).get("memory", 0)
     return PodTranslation(
         record,
-        (0, memory, *record.request.amounts[len(RESOURCES) : -1], 0),  # A board's total number of pins is constant.
+        _compute_usage(spec, record.request.amounts),
         tuple(accounting_problems),
         tuple(placement_problems),
         linux_problems,
@@ -160,6 +167,14 @@ def translate_pod(pod: JsonObject) -> PodTranslation:
         unsupported_terms,
         tuple(_iter_affinity_caveats(record)),
     )
+
+
+def _compute_usage(spec: JsonObject, amounts: Amounts) -> Amounts:
+    """Return the part of a pod's amounts that a board deducts. Its CPU and its total number of pins are constant."""
+    memory = compute_effective_pod_requests(spec, get_container_memory).get("memory", 0)
+    hardware = amounts[len(RESOURCES) : len(FILTERED_RESOURCES)]
+    held = HeldAmounts(*amounts[len(FILTERED_RESOURCES) :])
+    return 0, memory, *hardware, *held._replace(requested_pins=0, requested_memory=memory)
 
 
 def validate_new_pod(pod: JsonObject, translation: PodTranslation) -> tuple[FieldProblem, ...]:
@@ -183,7 +198,9 @@ def get_binding_sort_key(pod: JsonObject) -> tuple[str, int, str]:
     return next(str(time) for time in times if time), get_revision(pod), format_namespaced_name(pod)
 
 
-def _translate_request(spec: JsonObject, amounts: tuple[int, ...], linux_problems: Sequence[FieldProblem]) -> Request:
+def _translate_request(
+    spec: JsonObject, amounts: tuple[int, ...], linux_problems: Sequence[FieldProblem], overhead: int | None
+) -> Request:
     selector = tuple(sorted((spec.get("nodeSelector") or {}).items()))
     tolerated = tuple(translate_tolerations(spec.get("tolerations") or ()))
     board = compute_pod_request(spec)
@@ -192,7 +209,8 @@ def _translate_request(spec: JsonObject, amounts: tuple[int, ...], linux_problem
         check._replace(resource_index=check.resource_index + 1) for check in board.checks if check.resource_index
     )
     checks = (*build_request(amounts).checks, *hardware)
-    amounts += board.amounts[1:] + count_pod_pins(spec, board.amounts)
+    amounts += board.amounts[1:]
+    amounts += count_pod_amounts(spec, amounts, overhead)
     pinned_node = find_pinned_node(spec)
     rules = []
     terms = parse_node_selector(get_nested(spec, f"affinity.nodeAffinity.{REQUIRED}"))

@@ -20,13 +20,14 @@ from kube32_sim.features.preview.cluster_copy.change_log import (
     list_workload_pods,
     without_node,
 )
-from kube32_sim.features.preview.cluster_copy.pod_roles import describe_startup_problem
+from kube32_sim.features.preview.cluster_copy.pod_roles import describe_startup_problem, is_waiting_for_room
 from kube32_sim.features.preview.cluster_copy.running import MAX_FAILED_PODS, ClusterCopy
 from kube32_sim.features.preview.results import CandidatePod, Placement, Victim, Workload
 from kube32_sim.features.preview.scheduling.node_results import get_skip_reason
 from kube32_sim.features.preview.source.decoding import RESOURCE_TYPES
 from kube32_sim.features.preview.warnings import Kind
 from kube32_sim.scheduler.cache import get_scheduled_condition
+from kube32_sim.scheduler.interface import Decision
 from kube32_sim.storage.objects import StoredObject
 
 _KINDS_BY_RESOURCE = {resource_type.group_resource: kind for kind, resource_type in RESOURCE_TYPES.items()}
@@ -154,7 +155,9 @@ class PlacementReporter:
         if not message and (error := self._cluster.list_controller_errors().get(("scheduler", key))):
             message = f"the binding would fail: {error}"
         message = scheduler.explain_repeated_preemption(pod) or message
-        return self._log.evaluate(info, "", None, message or "the pod's volumes or devices would not be provisioned")
+        return self._log.evaluate(
+            info, Decision(None, message or "the pod's volumes or devices would not be provisioned")
+        )
 
     def _describe_victim(self, victim: JsonObject) -> Victim:
         log = self._log
@@ -166,7 +169,8 @@ class PlacementReporter:
         if uid == original or log.created[uid].is_deleted:
             return replace(result, phase="Deleted")
         node = log.created[uid].latest.get_field_value("spec.nodeName")
-        if node and (pod := log.created[uid].latest.get_object())["status"].get("reason"):
+        pod = log.created[uid].latest.get_object()
+        if node and (pod["status"].get("reason") or is_waiting_for_room(pod)):
             reason = f"{node} rejects the pod: {describe_startup_problem(pod, '')}"
             self._cluster.warnings.add(Kind.POD_NOT_RUNNING, log.created[uid].workload.display_name, reason=reason)
             is_lost = is_finished(pod) and get_controller_of(pod) is None

@@ -23,6 +23,7 @@ from kube32_sim.features.preview.scheduling.kestrel_input import check_pod_limit
 from kube32_sim.features.preview.scheduling.profiles import create_dry_run
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.kestrel.models import Amounts
+from kube32_sim.scheduler.kestrel.translation.held_resources import HELD_INDEX
 from kube32_sim.scheduler.kube32.model import POD_SLOTS, UNLIMITED_PODS
 
 MAX_PODS = 50_000  # if this many pods fit, no limit is reported
@@ -224,7 +225,8 @@ class CapacityPlanner:
 
     def _consumes_capacity(self, template: Template) -> bool:
         spec = self.scheduler.get_spec(template.pod.obj)
-        return self.scheduler.is_upstream or any(spec.request.amounts) or bool(spec.anti_terms)
+        # Every pod has a charge, so only the amounts before it tell whether the pod requests something.
+        return self.scheduler.is_upstream or any(spec.request.amounts[: HELD_INDEX.memory]) or bool(spec.anti_terms)
 
     def _build_stop_reason(self, template: Template, rejection: str) -> StopReason:
         obj = template.pod.obj

@@ -20,6 +20,7 @@ from kube32_sim.features.preview.scheduling.node_results import NodeEvaluator
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Kind
 from kube32_sim.kestrel.bindings import Pod, get_reschedule_sort_key
+from kube32_sim.scheduler.kestrel.board_memory import frees_more_than_requested
 from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
 from kube32_sim.scheduler.kestrel.translation.objects import Translator
 
@@ -42,6 +43,7 @@ class PodPlacer:
         self._placed: list[Pod] = []
         self._names: dict[Pod, str] = {}
         self._preemptors: dict[Pod, str] = {}
+        self._needs_new_report = False
         self._existing = {pod.entry: pod for pod in scheduler.list_existing()}
         for entry, pod in self._existing.items():
             self._names[entry] = format_namespaced_name(pod.obj)
@@ -52,8 +54,9 @@ class PodPlacer:
         entry = self._cache.new_pod(spec)
         self._placed.append(entry)
         name = self._names[entry] = format_namespaced_name(pod.obj)
-        results = self._evaluator.evaluate(spec) if details else ()
         decision = self._algorithm.decide(spec)
+        spec = decision.spec or spec
+        results = self._evaluator.evaluate(spec) if details else ()
         node = decision.node or decision.nominated
         if not node:
             return Placement(pod, "", None, decision.message, node_results=results)
@@ -65,6 +68,7 @@ class PodPlacer:
             tied = self._algorithm.list_nodes_with_score(spec, decision.score)
         evicted = [self._cache.bindings.get_pods_on_node(node)[key] for key in decision.victims]
         for victim in evicted:
+            self._needs_new_report |= frees_more_than_requested(victim)
             self._cache.forget(victim)
         self._cache.assume(entry, node)
         self._place_victims(evicted)
@@ -119,6 +123,8 @@ class PodPlacer:
 
     def has_side_effects(self, state: ClusterState) -> bool:
         """Return whether the fate of a victim depends on more than Kestrel's rules, or affects another object."""
+        if self._needs_new_report:
+            return True  # The filters and scores of later decisions depend on what the victim's board then reports.
         if any(pod.node is not None and pod.node.name in self.scheduler.kubelet_nodes for pod in self._preemptors):
             return True  # A board can reject the victim that has moved to it.
         terms = [term for pod in self._existing.values() for term in pod.unsupported_terms]

@@ -1,0 +1,205 @@
+"""Test that Kestrel's preemption counts the memory that simulated boards charge. An `esp32` has 200Ki for pods."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import ExitStack
+
+import pytest
+
+from kube32_sim import Cluster
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.kubelet.node_types import load_board_types
+from kube32_sim.testing import Kube32
+from tests.integration.features.preview.exports import write_export
+from tests.integration.scheduler.board_memory import PRIORITY_CLASSES, URGENT, build_pod, list_victims, replicate
+from tests.integration.scheduler.harness import HOSTNAME
+from tests.support import objects
+
+MODULE = "wasm://embedded/echo"
+
+
+def start(cluster: Kube32, *manifests: JsonObject) -> None:
+    for manifest in manifests:
+        cluster.create(manifest)
+        cluster.advance("11s")
+
+
+def list_running(cluster: Kube32) -> list[str]:
+    """Return the workload of each running pod."""
+    running = (pod for pod in cluster.list("pods") if pod["status"]["phase"] == "Running")
+    return sorted(pod["metadata"]["labels"]["app"] for pod in running)
+
+
+def get_node(cluster: Kube32, name: str) -> str | None:
+    return cluster.get(f"pod/{name}")["spec"].get("nodeName")
+
+
+def get_workload(pod_name: str) -> str:
+    return pod_name.removeprefix("default/").partition("-")[0]
+
+
+@pytest.fixture(params=["baseline", "0.1"])
+def open_cluster(request) -> Iterator:
+    """Yield a function that starts a cluster with the given nodes, and then creates some workloads in turn."""
+    with ExitStack() as stack:
+
+        def open_with(nodes: str, *manifests: JsonObject, **options) -> Kube32:
+            cluster = stack.enter_context(
+                Cluster(profile="kestrel", clock="virtual", nodes=nodes, firmware=request.param, **options)
+            )
+            cluster.apply(PRIORITY_CLASSES)
+            start(cluster, *manifests)
+            return cluster
+
+        yield open_with
+
+
+@pytest.fixture
+def preview(run_cli, tmp_path):
+    """Return a function that previews manifests, and returns the exit code and the first placement."""
+
+    def run(cluster: Kube32, *manifests: JsonObject) -> tuple[int, JsonObject]:
+        path = write_export(tmp_path / "new.json", list(manifests))
+        result = run_cli("preview", "--server", cluster.url, "-f", path, "-o", "json")
+        return result.exit_code, result.json()["status"]["placements"][0]
+
+    return run
+
+
+@pytest.mark.parametrize(
+    ("board", "running", "memory", "psram", "victims"),
+    [
+        pytest.param("cardputer", [build_pod("a")], "60", 0, ["a"], id="default charge"),
+        pytest.param("cardputer", [build_pod("a", "8/64")], "60", 0, ["a"], id="limit of the victim"),
+        pytest.param("esp32", list(map(build_pod, "abc")), "40", 0, ["c"], id="request would fit"),
+        pytest.param("esp32", [replicate(build_pod("a", "20/60"), 3)], "60", 0, ["a"], id="one is enough"),
+        pytest.param("esp32", [replicate(build_pod("a", "60"), 3)], "60/120", 0, ["a", "a"], id="own limit"),
+        pytest.param("generic", [build_pod("a", "16", psram=1200)], "800", 0, ["a"], id="PSRAM frees memory"),
+        pytest.param("generic", [build_pod("a", "1200")], "16", 800, ["a"], id="memory frees PSRAM"),
+        pytest.param(
+            "esp32-s3-psram8",
+            [build_pod("a", "8/200"), build_pod("b", "16", psram=4096)],
+            "100",
+            4096,
+            ["a"],
+            id="separate PSRAM",
+        ),
+    ],
+)
+def test_urgent_pod_runs_after_the_fewest_evictions(open_cluster, preview, board, running, memory, psram, victims):
+    cluster = open_cluster(f"{board}=1", *running)
+    urgent = build_pod("urgent", memory, URGENT, psram=psram)
+    for others in ([], [objects.config_map_manifest("no-shortcut")]):
+        exit_code, placement = preview(cluster, urgent, *others)
+        assert exit_code == 0
+        assert [get_workload(victim["pod"]) for victim in placement["victims"]] == victims
+        assert not any(victim["node"] for victim in placement["victims"])
+    cluster.create(urgent)
+    cluster.advance("1m")
+    assert "urgent" in list_running(cluster)
+    assert list(map(get_workload, list_victims(cluster.events()))) == victims
+
+
+def test_no_pod_is_evicted_for_a_limit_that_would_still_not_fit(open_cluster, preview):
+    cluster = open_cluster("esp32=1", build_pod("low", "80"), build_pod("peer", "100", URGENT))
+    urgent = build_pod("urgent", "60/120", URGENT)
+    exit_code, placement = preview(cluster, urgent)
+    assert exit_code == 1
+    assert not placement.get("victims")
+    start(cluster, urgent)
+    assert list_running(cluster) == ["low", "peer"]
+    assert list_victims(cluster.events()) == []
+
+
+def test_pod_that_no_eviction_helps_is_bound_by_its_request(open_cluster):
+    cluster = open_cluster("esp32=1", build_pod("low", "80"), build_pod("peer", "100", URGENT))
+    start(cluster, build_pod("urgent", "8/120", URGENT))
+    assert get_node(cluster, "urgent") == "esp32-0"
+    assert list_victims(cluster.events()) == []
+
+
+def test_replacements_without_a_request_cause_no_further_evictions(open_cluster):
+    cluster = open_cluster("esp32=1", *map(build_pod, "abc"), replicate(build_pod("waiting"), 3))
+    cluster.create(build_pod("urgent", "60", URGENT))
+    cluster.advance("3m")
+    assert list_running(cluster) == ["a", "b", "urgent"]
+    assert list(map(get_workload, list_victims(cluster.events()))) == ["c", "waiting", "waiting", "waiting"]
+
+
+def test_memory_stays_reserved_until_the_preemptor_has_started(open_cluster):
+    cluster = open_cluster("esp32=1", *map(build_pod, "abc"), pod_start_latency=5)
+    cluster.create(build_pod("urgent", "40", URGENT))
+    cluster.advance("4s")
+    assert get_node(cluster, "urgent") == "esp32-0"
+    assert "nodeName" not in cluster.create(build_pod("large"))["spec"]
+    assert "nodeName" in cluster.create(build_pod("small", "8"))["spec"]
+    cluster.advance("11s")
+    assert get_node(cluster, "large") == "esp32-0"
+
+
+@pytest.mark.parametrize(("memory", "victims"), [("12", []), ("60", ["low"])])
+def test_waiting_pod_that_cannot_start_takes_no_memory(open_cluster, memory, victims):
+    peers = build_pod("peer", "100", URGENT), build_pod("blocked", "8/150", URGENT)
+    cluster = open_cluster("esp32=1", *peers, build_pod("low", "80"), build_pod("urgent", memory, URGENT))
+    assert "urgent" in list_running(cluster)
+    assert list_victims(cluster.events()) == victims
+
+
+@pytest.mark.parametrize(("priority", "node"), [(URGENT, "esp32-1"), (0, "esp32-0")])
+def test_only_a_pod_that_outranks_another_prefers_the_board_where_its_limit_fits(open_cluster, preview, priority, node):
+    first = build_pod("a", "1/150", nodeSelector={HOSTNAME: "esp32-0"})
+    cluster = open_cluster("esp32=2", first, build_pod("b", "100", nodeSelector={HOSTNAME: "esp32-1"}))
+    pod = build_pod("new", "8/80", priority)
+    assert preview(cluster, pod)[1]["node"] == node
+    assert cluster.create(pod)["spec"]["nodeName"] == node
+
+
+def test_victim_waits_for_a_board_on_which_its_charge_fits(open_cluster, run_cli):
+    cluster = open_cluster("esp32=1", build_pod("low"), build_pod("urgent", "150", URGENT))
+    assert get_node(cluster, "low") is None
+    explanation = " ".join(run_cli("why", "--server", cluster.url, "pod/low").stdout.split())
+    assert "the pod needs 64Ki, and node esp32-0 comes closest with 50Ki free" in explanation
+    cluster.delete("pod/urgent")
+    cluster.advance("11s")
+    assert list_running(cluster) == ["low"]
+
+
+def test_why_names_a_victim_without_a_request(open_cluster, run_cli):
+    cluster = open_cluster("cardputer=1", build_pod("low"))
+    cluster.create(build_pod("urgent", "60", URGENT))
+    explanation = " ".join(run_cli("why", "--server", cluster.url, "pod/urgent").stdout.split())
+    assert "waits for default/low to stop on cardputer-0" in explanation
+
+
+def test_limits_do_not_count_on_linux_nodes(open_cluster):
+    memory = f"8192/{12 << 20}"
+    cluster = open_cluster("linux=1", build_pod("low", memory), build_pod("urgent", memory, URGENT))
+    assert list_running(cluster) == ["low", "urgent"]
+
+
+@pytest.mark.parametrize("firmware", ["baseline", "0.1"])
+def test_strict_preemption_counts_the_runtime_once(firmware):
+    with Cluster(profile="kestrel", clock="virtual", nodes="esp32=1", strict=True, firmware=firmware) as cluster:
+        for name, memory, priority in (("a", "40", 0), ("b", "40", 0), ("c", "40", 0), ("urgent", "60", URGENT)):
+            pod = build_pod(name, memory, image=MODULE)
+            del pod["spec"]["priorityClassName"]
+            pod["spec"]["priority"] = priority
+            start(cluster, pod)
+        assert list_running(cluster) == ["a", "b", "urgent"]
+        assert list_victims(cluster.events()) == ["c"]
+
+
+@pytest.mark.parametrize(("psram", "victims"), [("shared", ["low"]), ("256Ki", [])])
+def test_board_file_says_whether_equal_sizes_are_one_pool(open_cluster, tmp_path, psram, victims):
+    path = tmp_path / "boards.toml"
+    path.write_text(f'[twin]\nmemory = "256Ki"\npsram = "{psram}"\n', encoding="utf-8")
+    pods = build_pod("low", "16", psram=200), build_pod("urgent", "200", URGENT)
+    cluster = open_cluster("twin=1", *pods, board_file=path)
+    assert "urgent" in list_running(cluster)
+    assert list_victims(cluster.events()) == victims
+
+
+def test_built_in_boards_have_equal_sizes_only_if_they_have_one_pool():
+    for board in load_board_types().values():
+        assert board.chip.shared_pool == (board.memory == board.chip.psram), board.name
