@@ -10,7 +10,13 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 
 from kube32_controllers.common.util.pod_conditions import with_condition
-from kube32_sim.apimachinery.meta import get_controller_of, get_namespaced_name, get_nested
+from kube32_sim.apimachinery.meta import (
+    find_condition,
+    get_conditions,
+    get_controller_of,
+    get_namespaced_name,
+    get_nested,
+)
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, Placement
 from kube32_sim.apimachinery.util.metrics import SchedulingMetrics
@@ -71,7 +77,7 @@ def build_unschedulable_condition(message: str, now: str, generation: int | None
 def build_bind_actions(
     pod: JsonObject, node: str, *, placement: Placement | None = None, reset: bool = False
 ) -> tuple[Action, ...]:
-    """Return the actions that bind a pod, first clearing any status reason and message from an eviction.
+    """Return the actions that bind a pod, first clearing the reason, message and DisruptionTarget of an eviction.
 
     `placement` holds the scoring details that the `why` command reports. If `reset` is true, the pod's existing
     conditions are cleared too, so that only PodScheduled remains after the binding.
@@ -94,6 +100,9 @@ def build_bind_actions(
         cleared = {"reason": None, "message": None}
     if reset and any(condition.get("type") != "PodScheduled" for condition in status.get("conditions") or ()):
         cleared["conditions"] = None
+    elif status.get("reason") == "Evicted" and find_condition(pod, "DisruptionTarget"):
+        # kube32 evicts a pod by unbinding it, whichever scheduler runs, and nothing else removes the condition.
+        cleared["conditions"] = [item for item in get_conditions(pod) if item.get("type") != "DisruptionTarget"]
     if not cleared:
         return (bind,)
     return Patch(PODS, namespace, name, {"status": cleared}, "status"), bind
