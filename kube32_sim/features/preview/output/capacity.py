@@ -218,13 +218,16 @@ def _format_failure_summary(analysis: FailureAnalysis, capacity: CapacityEstimat
 
 
 def _format_worst_case(failure: DomainFailure, analysis: FailureAnalysis) -> str:
-    if not failure.stranded:
-        return (
-            f"The worst case is {analysis.domain_type} {failure.domain}: {pluralize(failure.moved, 'pod')} would move."
-        )
-    prefix = "With more pods, the worst case is" if analysis.is_survivable else "The worst case is"
-    stranded = f"{len(failure.stranded)} of its {pluralize(failure.moved, 'pod')} would have no node"
-    return f"{prefix} {analysis.domain_type} {failure.domain}: {stranded} ({format_names(failure.stranded)})."
+    pods = pluralize(failure.moved, "pod")
+    if own := [key for key in failure.stranded if key not in failure.preempted]:
+        outcome = f"{len(own)} of its {pods} would have no node ({format_names(own)})"
+    else:
+        outcome = f"{pods} would move"
+    if victims := failure.preempted:
+        outcome += f", and {pluralize(len(victims), 'preempted pod')} would have no node ({format_names(victims)})"
+    needs_more_pods = analysis.is_survivable and bool(failure.stranded)
+    prefix = "With more pods, the worst case is" if needs_more_pods else "The worst case is"
+    return f"{prefix} {analysis.domain_type} {failure.domain}: {outcome}."
 
 
 def build_document(profile: str, capacity: CapacityEstimate | None, analysis: FailureAnalysis | None) -> JsonObject:

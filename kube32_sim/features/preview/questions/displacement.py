@@ -47,6 +47,8 @@ class DisplacementCheck:
         uids = dict.fromkeys((*(pod["metadata"]["uid"] for pod in displaced), *log.preemptors))
         entries = (census.affected[uid] for uid in uids if uid in census.affected)
         stranded = [entry.pod for entry in entries if entry.fate is Fate.LOST]
+        victims = (pod for pod in stranded if pod["metadata"]["uid"] in log.preemptors)
+        cluster.warnings.add(Kind.VICTIM_STRANDED, map(get_namespaced_name, victims))
         # Two kinds of pod need no warning of their own: a pending replacement, because the answer lists the pod that it
         # replaces as stranded, and a DaemonSet or static pod of a lost node, which is expected to stop.
         workloads = {find_workload(cluster.store, pod) for pod in stranded}

@@ -36,13 +36,17 @@ MAX_TOLERATION = 3600
 class DomainFailure:
     """The outcome of losing one node or zone.
 
-    `moved` is the number of pods that need a new node. `stranded` lists, as `namespace/name`, those that find none.
+    Attributes:
+        moved: The number of the domain's pods that need a new node.
+        stranded: The pods that are left without a node, as `namespace/name`.
+        preempted: The stranded pods that ran outside of the domain until they were preempted.
     """
 
     domain: str
     nodes: tuple[str, ...]
     moved: int
     stranded: tuple[str, ...]
+    preempted: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -128,7 +132,8 @@ async def analyze_failures(
         for pod in pods if cluster.is_upstream else ():
             if get_controller_of(pod) is None and get_namespaced_name(pod) in stranded:
                 cluster.warnings.add(Kind.POD_NOT_RECREATED, get_namespaced_name(pod))
-        failures.append(DomainFailure(domain, nodes, len(pods), tuple(stranded)))
+        preempted = sorted(set(stranded).difference(map(get_namespaced_name, pods)))
+        failures.append(DomainFailure(domain, nodes, len(pods), tuple(stranded), tuple(preempted)))
         progress(len(nodes))
     return FailureAnalysis(domain_type, tuple(failures), find_worst_failure(failures))
 
