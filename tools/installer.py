@@ -36,7 +36,6 @@ _SECTIONS = ("global", "install", ":env:")
 """The sections that `pip install` reads. A later one overrides an earlier one."""
 _DESTINATIONS = ("target", "prefix", "root")
 """Settings with which pip would install outside of the environment. No option or variable can switch them off."""
-_INSTALL_PIP = "install pip (on Debian: apt install python3-pip)"
 _PIP_OVERRIDES = {
     "PIP_REQUIRE_VIRTUALENV": "0",
     "PIP_USER": "0",
@@ -67,7 +66,7 @@ class Installer:
         self._has_uv_failed = False
         self._pip = find_pip()
         if self._pip is None and shutil.which("uv") is None:
-            sys.exit(f"run.py: this Python has no pip; {_INSTALL_PIP} or uv, and run this command again")
+            sys.exit(f"run.py: this Python has no pip; {_describe_pip_remedy()} or uv, and run this command again")
 
     def install_locked(self, entries: Iterable[str]) -> None:
         """Install entries of a lock file, or exit with an explanation."""
@@ -100,7 +99,7 @@ class Installer:
                     return
                 problem = f"uv did not install {min(missing)}"
             if self._pip is None:
-                sys.exit(f"run.py: {problem}; fix that, or {_INSTALL_PIP}, and run this command again")
+                sys.exit(f"run.py: {problem}; fix that, or {_describe_pip_remedy()}, and run this command again")
             log(f"using pip, which is slower, because {problem}")
             self._has_uv_failed = True
         assert self._pip is not None
@@ -191,6 +190,13 @@ def find_pip() -> list[str] | None:
     bundled = sysconfig.get_config_var("WHEEL_PKG_DIR") or Path(sysconfig.get_path("stdlib"), "ensurepip", "_bundled")
     wheel = next(Path(bundled).glob("pip-*.whl"), None)
     return None if wheel is None else [sys.executable, str(wheel / "pip")]
+
+
+def _describe_pip_remedy() -> str:
+    if sys.prefix == sys.base_prefix:
+        return "install pip (on Debian: apt install python3-pip)"
+    # A virtual environment does not see the system's pip, but it does see the wheel that comes with ensurepip.
+    return "deactivate this virtual environment, or install ensurepip (on Debian: apt install python3-venv)"
 
 
 def parse_pip_settings(listing: str) -> dict[str, str]:

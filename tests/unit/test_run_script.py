@@ -166,6 +166,7 @@ def test_python_without_pip_or_uv_gets_one_line_and_succeeds_once_uv_is_installe
     clone: Path, installed: list[str], monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     remove_pip_and_uv(clone, monkeypatch)
+    monkeypatch.setattr(sys, "base_prefix", sys.prefix)
     with pytest.raises(SystemExit) as raised:
         run.ensure_dependencies("runtime")
     assert raised.value.code == (
@@ -177,6 +178,19 @@ def test_python_without_pip_or_uv_gets_one_line_and_succeeds_once_uv_is_installe
     write_programs(clone, {"uv": 0})
     run.ensure_dependencies("runtime")
     assert installed == ["new", "runtime", "project"]
+
+
+def test_virtual_environment_without_pip_gets_remedies_that_work_there(
+    clone: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    remove_pip_and_uv(clone, monkeypatch)
+    monkeypatch.setattr(sys, "prefix", str(clone / "activated"))
+    with pytest.raises(SystemExit) as raised:
+        run.create_installer()
+    assert raised.value.code == (
+        "run.py: this Python has no pip; deactivate this virtual environment, "
+        "or install ensurepip (on Debian: apt install python3-venv) or uv, and run this command again"
+    )
 
 
 def test_python_without_pip_or_uv_keeps_the_venv_that_it_cannot_rebuild(

@@ -262,6 +262,7 @@ def test_python_without_pip_takes_the_index_from_the_variable(
 def test_python_without_pip_says_why_uv_failed(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(installer, "find_pip", lambda: None)
     machine.put_uv_on_path("#!/bin/sh\nexit 3\n")
+    monkeypatch.setattr(sys, "base_prefix", sys.prefix)
     with pytest.raises(SystemExit, match=r"^run\.py: uv failed: exit status 3; fix that, or install pip "):
         machine.install()
 
