@@ -226,6 +226,21 @@ def test_new_pod_does_not_take_the_room_of_a_victim(cluster: Kube32, seconds: in
     assert get_places(cluster) == {"late": "Pending", "old": "linux-1", "urgent": "linux-0"}
 
 
+def test_new_pod_does_not_take_the_room_of_the_more_important_victim(cluster: Kube32) -> None:
+    """linux-1 has three free CPUs. If the minor victim went there first, the new pod would fit beside it."""
+    start(cluster, build_pod("filler", "1", 1000, on="linux-1"))
+    start(cluster, build_pod("minor", "1", nodeName="linux-0"), build_pod("important", "3", 10, nodeName="linux-0"))
+    cluster.create(build_pod("urgent", "4", 1000, on="linux-0"))
+    start(cluster, build_pod("late", "2"))
+    assert get_places(cluster) == {
+        "filler": "linux-1",
+        "important": "linux-1",
+        "late": "Pending",
+        "minor": "Pending",
+        "urgent": "linux-0",
+    }
+
+
 def test_new_pod_that_leaves_room_for_the_victim_is_bound_at_once(preempting: Kube32) -> None:
     assert preempting.create(build_pod("small", "1"))["spec"]["nodeName"] == "linux-1"
 
@@ -547,6 +562,13 @@ def test_script_that_finishes_the_deletion_requeues_the_victim(script) -> None:
     cluster.advance("2s")
     assert cluster.get("pod/urgent")["spec"]["nodeName"] == "desk"
     assert get_places(cluster)["old"] == "Pending"
+
+
+def test_dry_run_of_the_deletion_by_a_script_does_not_requeue_the_victim(script) -> None:
+    cluster, http = script
+    before = cluster.get("pod/old")
+    http("DELETE", f"{OLD}?gracePeriodSeconds=0&dryRun=All")
+    assert cluster.get("pod/old") == before
 
 
 def test_script_that_calls_itself_a_kubelet_needs_no_grace_period_of_zero(script) -> None:

@@ -57,6 +57,20 @@ def test_victims_that_bypass_the_scheduler_are_preempted_once_per_second(cluster
     assert count_preemptions(cluster) == 11
 
 
+@pytest.mark.parametrize("priority", [-1, 1], ids=["replacement first", "replacement last"])
+def test_round_waits_if_only_one_of_its_victims_is_a_replacement(cluster: Kube32, priority: int) -> None:
+    cluster.apply(prepare_loop(cluster, HOSTNAME))
+    cluster.advance(0.5)
+    assert count_preemptions(cluster) == 1
+    # The urgent pod avoids this Deployment's pod too, because it has the same label.
+    other = {**build_batch(1, "1Gi", priorityClassName="other"), "metadata": {"name": "other"}}
+    cluster.apply([{**HIGH, "metadata": {"name": "other"}, "value": priority}, other])
+    cluster.advance(0.25)
+    assert count_preemptions(cluster) == 1
+    cluster.advance(0.5)
+    assert count_preemptions(cluster) == 3
+
+
 def test_preemptor_is_bound_once_the_replacements_stop(cluster: Kube32) -> None:
     cluster.apply(prepare_loop(cluster, HOSTNAME))
     cluster.advance(3)

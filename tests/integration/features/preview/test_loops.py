@@ -8,8 +8,13 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
-from tests.integration.features.preview.exports import workload, write_export
-from tests.integration.features.preview.helpers import machine, named
+from kube32_sim.client import NODES, PODS
+from kube32_sim.cluster.preview import PreviewControlPlane
+from kube32_sim.features.preview.cluster_copy.opening import open_copy
+from kube32_sim.features.preview.questions.apply.prediction import predict
+from kube32_sim.features.preview.source.state import ClusterState
+from tests.integration.features.preview.exports import updated, workload, write_export
+from tests.integration.features.preview.helpers import machine, named, to_manifests
 from tests.support.endless_preemption import (
     BATCH,
     EXPLANATION,
@@ -75,6 +80,25 @@ def test_explanation_of_a_looping_pod_finds_that_a_new_node_helps(preview_during
     result = preview_during_loop([], "--explain", "urgent")
     assert EXPLANATION in result.stdout
     assert "add one linux node" in result.stdout
+
+
+async def test_loop_in_one_trial_does_not_keep_the_pod_from_preempting_in_the_next():
+    """Each trial lets the pod onto one node. It would preempt forever on a, but only once on b."""
+    batch = workload("batch", nodeSelector={HOSTNAME: "a"})
+    standalone = with_metadata(named_pod("standalone", nodeName="b"), labels={"app": "batch"})
+    urgent = updated(URGENT, "spec", nodeSelector={"open": "yes"})
+    open_node = {"metadata": {"labels": {"open": "yes"}}}
+    async with open_copy(ClusterState([machine("a"), machine("b")], []), "kubernetes", PreviewControlPlane) as copy:
+        await predict(copy, to_manifests(HIGH, batch, standalone, urgent))
+        async with copy.trial():
+            await copy.client.patch(NODES, "", "a", open_node)
+            await copy.settle()
+            assert copy.has_given_up_preempting(await copy.client.get(PODS, "default", "urgent"))
+        async with copy.trial():
+            await copy.client.patch(NODES, "", "b", open_node)
+            await copy.settle()
+            pod = await copy.client.get(PODS, "default", "urgent")
+    assert pod["spec"].get("nodeName") == "b"
 
 
 def test_search_for_nodes_ends_if_the_looping_pod_cannot_use_a_new_one(tmp_path, run_cli):
