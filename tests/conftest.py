@@ -101,7 +101,7 @@ def isolate_process_state() -> Iterator[None]:
 
 @pytest.fixture(autouse=True)
 def fail_on_logged_exception(request: pytest.FixtureRequest, caplog: pytest.LogCaptureFixture) -> Iterator[None]:
-    """Fail if the product logged an exception. Controllers and kubelets then retry, which would hide the bug."""
+    """Fail if the product logged an exception. A test with a bare `Engine` may never ask for its crashes."""
     yield
     if not request.node.get_closest_marker("logs_exception"):
         records = [*caplog.get_records("setup"), *caplog.get_records("call"), *caplog.records]

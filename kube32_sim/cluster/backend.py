@@ -57,10 +57,10 @@ def build_backend(
         remove_kube32_types(deps.table)
     if profile.api.lenient:
         enable_leniency(deps.table)
-    broadcaster = WatchBroadcaster(store, deps.clock.task_counter)
+    broadcaster = WatchBroadcaster(store, deps.clock)
     http_broadcaster = broadcaster
     if store.defers_durability:  # HTTP clients must not see a write that can still be rolled back.
-        http_broadcaster = WatchBroadcaster(store, deps.clock.task_counter, durable_only=True)
+        http_broadcaster = WatchBroadcaster(store, deps.clock, durable_only=True)
     metrics = ClusterMetrics(scheduler)
 
     def record_creation_event(pod: JsonObject) -> None:
@@ -70,7 +70,7 @@ def build_backend(
 
     pod_binding = None
     if isinstance(scheduler, BoardScheduler):
-        pod_binding = PodBindingHook(store, scheduler, record_creation_event)
+        pod_binding = PodBindingHook(store, scheduler, record_creation_event, deps.clock.crashes)
     if isinstance(scheduler, KestrelScheduler):
         # Import this only for Kestrel, so that clusters with another scheduler start faster.
         from kube32_sim.features.boards.kestrel_warnings import KestrelWarningHook

@@ -126,7 +126,9 @@ class LocalKubelets:
             for name in (name for name, stops_kubelet in pending.items() if stops_kubelet):
                 await self._kubelets.remove(name)
                 if name in self._counted:
-                    await try_call(partial(self._record_removal, name), f"recording the removal of node {name}")
+                    await try_call(
+                        self._clock, partial(self._record_removal, name), f"recording the removal of node {name}"
+                    )
             await self._kubelets.add(self._iter_new_kubelets(pending))
 
     def _format_removal_key(self, name: str) -> str:

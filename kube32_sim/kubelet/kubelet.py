@@ -191,7 +191,7 @@ class Kubelet:
                 raise
 
         delay = INITIAL_RETRY_DELAY
-        while not await try_call(attempt, f"registering node {self.name}"):
+        while not await try_call(self._clock, attempt, f"registering node {self.name}"):
             await self._clock.sleep(delay)
             delay = min(MAX_RETRY_DELAY, delay * 2)
         self.registration_error = ""
@@ -286,7 +286,7 @@ class Kubelet:
 
     async def _renew_lease(self) -> None:
         await self._node.wait_for_latency()
-        await try_call(self._node.renew, f"renewing the lease of {self.name}")
+        await try_call(self._clock, self._node.renew, f"renewing the lease of {self.name}")
 
     async def _sync_due_pods(self) -> None:
         for number, key in enumerate(self.state.list_due_pods(self._clock.now())):
@@ -306,7 +306,9 @@ class Kubelet:
         if worker is None:
             return  # The pod was removed after it became due.
         entry = worker.entry
-        if await try_call(lambda: self._syncer.sync(worker), f"syncing a pod on {self.name}"):
+        entry.due = None  # Otherwise, a sync that fails at its start would be repeated without a delay.
+        description = f"syncing pod {'/'.join(key)} on {self.name}"
+        if await try_call(self._clock, lambda: self._syncer.sync(worker), description):
             entry.backoff = INITIAL_RETRY_DELAY
             self._wait_events.update(key)
         else:

@@ -52,8 +52,8 @@ async def list_and_watch(
         except (ApiError, UnreachableError) as error:
             log.debug("failed to watch %s (field selector %r), will retry: %s", resource.plural, field_selector, error)
             revision = ""
-        except Exception:
-            log.exception("failed to watch %s (field selector %r), will retry", resource.plural, field_selector)
+        except Exception as error:
+            clock.crashes.report(f"a kubelet (watching {resource.plural}, field selector {field_selector!r})", error)
             revision = ""
         await clock.sleep(delay)
         delay = min(MAX_RETRY_DELAY, delay * 2)
@@ -78,14 +78,17 @@ async def _watch(
     return revision
 
 
-async def try_call(operation: Callable[[], Awaitable[None]], description: str) -> bool:
-    """Await `operation` and return whether it succeeded. Exceptions are logged instead of raised."""
+async def try_call(clock: Clock, operation: Callable[[], Awaitable[None]], description: str) -> bool:
+    """Await `operation` and return whether it succeeded.
+
+    No exception is raised. A failed request is logged, and any other exception is reported as a crash.
+    """
     try:
         await operation()
     except (ApiError, UnreachableError) as error:
         log.debug("%s: %s", description, error)
         return False
-    except Exception:
-        log.exception("%s failed", description)
+    except Exception as error:
+        clock.crashes.report(f"a kubelet ({description})", error)
         return False
     return True

@@ -61,7 +61,6 @@ class PodSyncer:
         its exception propagates, and the caller retries the sync.
         """
         entry = worker.entry
-        entry.due = None
         if self._is_frozen(worker.pod):
             return
         can_write = not self._context.status.is_write_blocked

@@ -17,7 +17,8 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any, Protocol
 
-from kube32_sim.apimachinery.clock.activity import ActiveTaskCounter
+from kube32_sim.apimachinery.clock.base import Clock
+from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.field_selectors import FieldSelector
 from kube32_sim.apimachinery.selectors import LabelSelector
 from kube32_sim.apimachinery.types import GroupResource
@@ -144,7 +145,7 @@ class WatchGroup:
             try:
                 if watcher in self.watchers:  # It may have stopped since the batch began.
                     watcher.send(self._batch)
-            except Exception:
+            except Exception:  # This writes to a client's connection. The client sees the watch end, and resumes it.
                 log.exception("failed to send events to a watcher of %s", self.group_resource[1])
                 watcher.terminate()
         if not self._recipients:
@@ -213,9 +214,10 @@ class WatchBroadcaster:
     With `durable_only`, an event is delivered only after it has been persisted.
     """
 
-    def __init__(self, store: Store, counter: ActiveTaskCounter, *, durable_only: bool = False) -> None:
+    def __init__(self, store: Store, clock: Clock, *, durable_only: bool = False) -> None:
         self._store = store
-        self._active_tasks = counter
+        self._active_tasks = clock.task_counter
+        self._crashes = clock.crashes
         self._durable_only = durable_only
         self._groups: dict[GroupResource, dict[Scope, dict[tuple[Any, ...], WatchGroup]]] = {}
         self._last_watched: dict[GroupResource, int] = {}  # the revision at which the last watcher left
@@ -333,10 +335,12 @@ class WatchBroadcaster:
                 continue
             try:
                 frame = group.encode_event(event, frame_cache)
-            except Exception:
-                log.exception(
-                    "failed to encode a watch event for %s %s", event.stored.group_resource[1], event.stored.key
-                )
+            except Exception as error:
+                subject = f"{event.stored.group_resource[1]} {event.stored.key}"
+                if isinstance(error, ApiError):  # A GET of this object in the same format would be rejected too.
+                    log.warning("failed to encode a watch event for %s: %s", subject, error.message)
+                else:
+                    self._crashes.report(f"encoding a watch event for {subject}", error)
                 group.terminate()
                 continue
             if frame is None:

@@ -47,12 +47,14 @@ class ControlPlane:
         self.scheduler = Kube32Scheduler(Kube32Algorithm())
         self.scheduler.follow(self.store)
         ids = IdGenerator(0)
-        broadcaster = WatchBroadcaster(self.store, self.clock.task_counter)
+        broadcaster = WatchBroadcaster(self.store, self.clock)
         self.journal = Journal(self.clock)
         addresses = ServiceAllocators(ids, "10.96.0.0/16", (30000, 32767))
         config = AdmissionConfig(plugins=AdmissionConfig().plugins - {"TaintNodesByCondition"})
         extensions = RegistryExtensions(
-            pod_binding=PodBindingHook(self.store, self.scheduler, self._record_creation_event) if binds else None,
+            pod_binding=PodBindingHook(self.store, self.scheduler, self._record_creation_event, self.clock.crashes)
+            if binds
+            else None,
             service_allocation=ServiceAllocationHook(self.store, self.clock, ids, addresses),
             observers=[self.journal],
         )

@@ -29,6 +29,7 @@ from kube32_sim.client.runtime.controller import (
     Lister,
     Patch,
     ReconcileResult,
+    SweepError,
     SweepingController,
     Update,
     build_object_reference,
@@ -244,6 +245,7 @@ class Scheduler(SweepingController):
         unchanged = self.cache.position == self._last_sweep_position
         self._last_sweep_position = self.cache.position
         rejected = []
+        failure: SweepError | None = None
         for count, pod in enumerate(waiting, 1):
             if count % BATCH_SIZE == 0:
                 yield None
@@ -256,7 +258,11 @@ class Scheduler(SweepingController):
                 continue
             if self.cache.waiting.get(pod.key) is not pod:  # It changed while this pass was suspended.
                 continue
-            decision = self.algorithm.schedule(pod)
+            try:
+                decision = self.algorithm.schedule(pod)
+            except Exception as error:  # A bug that one pod triggers must not block the pods behind it in the queue.
+                failure = failure or SweepError(pod.key, error)
+                continue
             if decision.node is not None or decision.nominated or decision.deallocate or pod.is_newly_requeued:
                 yield pod.key
             elif decision.reason is None:
@@ -264,6 +270,8 @@ class Scheduler(SweepingController):
             elif pod.attempt_key not in self._attempt_counts or decision.message != pod.message:
                 rejected.append(pod)
         yield from self._select_next_rejected_batch(rejected)
+        if failure is not None:
+            raise failure
 
     def _select_next_rejected_batch(self, rejected: list[PodInfo]) -> list[str]:
         """Return the keys of up to `MAX_FAILURES_PER_PASS` unschedulable pods, continuing where the last pass stopped.

@@ -4,32 +4,41 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Hashable
+from traceback import walk_tb
 from typing import Any
 
 log = logging.getLogger(__name__)
 
 
 class BackgroundTaskError(RuntimeError):
-    """A background task, timer or store listener of the simulator crashed. `__cause__` is its exception."""
+    """A controller, a kubelet or other background work of the simulator crashed. `__cause__` is its exception."""
 
 
 class CrashMonitor:
     """Logs the crashes of one cluster's background work, and remembers the first.
 
-    Crashed work is not restarted, so the cluster's state cannot be trusted from then on.
+    A crash leaves work undone, so the cluster's state cannot be trusted from then on, even if a retry succeeds.
     """
 
     def __init__(self) -> None:
         self._first_crash: tuple[str, BaseException] | None = None
+        self._logged_origins: set[Hashable] = set()
 
     @property
     def has_crashed(self) -> bool:
         return self._first_crash is not None
 
     def report(self, description: str, error: BaseException) -> None:
-        """Log and record that the work named by `description`, such as `a timer`, raised `error`."""
-        log.error("%s crashed", description, exc_info=error)
+        """Log and record that the work named by `description`, such as `a timer`, raised `error`.
+
+        One bug can hit every retry of thousands of objects. An exception of the same type from the same lines of code
+        is therefore logged as an error only once.
+        """
+        origin = type(error), frozenset((frame.f_code, line) for frame, line in walk_tb(error.__traceback__))
+        level = logging.DEBUG if origin in self._logged_origins else logging.ERROR
+        self._logged_origins.add(origin)
+        log.log(level, "%s crashed", description, exc_info=error)
         if self._first_crash is None:
             self._first_crash = description, error
 
@@ -55,5 +64,5 @@ class CrashMonitor:
         description, error = self._first_crash
         raise BackgroundTaskError(
             f"{description} crashed with {type(error).__name__}: {error}; "
-            "this is a bug in kube32-sim, and the cluster is unreliable until it is restarted"
+            "this is a bug in kube32-sim, and the results of this simulation cannot be trusted"
         ) from error

@@ -185,6 +185,15 @@ class Lister(Protocol):
         """Look up objects in a field index, such as pods by `spec.nodeName`."""
 
 
+class SweepError(Exception):
+    """A sweep has finished, but had to skip a key because of an unexpected exception."""
+
+    def __init__(self, key: str, error: Exception) -> None:
+        super().__init__(key, error)
+        self.key = key
+        self.error = error
+
+
 class Controller(Protocol):
     """A control loop. Subclass it to inherit the defaults of the optional hooks.
 

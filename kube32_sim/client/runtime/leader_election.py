@@ -264,17 +264,17 @@ class LeaderElector:
         except ApiError as error:
             self._failures += 1
             log.warning("failed to start the leader callbacks for the lease %s: %s", self._config.name, error.message)
-        except Exception:
+        except Exception as error:
             self._failures += 1
-            log.exception("unexpected error while holding the lease %s", self._config.name)
+            self._clock.crashes.report(f"starting the leader callbacks for the lease {self._config.name}", error)
         finally:
             await self._stop_callbacks(stack)
 
     async def _stop_callbacks(self, stack: AsyncExitStack) -> None:
         try:
             await stack.aclose()
-        except Exception:
-            log.exception("failed to stop the leader callbacks for the lease %s", self._config.name)
+        except Exception as error:
+            self._clock.crashes.report(f"stopping the leader callbacks for the lease {self._config.name}", error)
 
     async def _renew_until_lost(self, term: asyncio.Task[None]) -> None:
         """Renew the Lease until the renew deadline passes, the Lease is lost, or `term` finishes."""

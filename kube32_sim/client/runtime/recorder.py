@@ -256,8 +256,8 @@ class EventRecorder:
         except UnreachableError as error:
             log.info("failed to write event %s (%s): %s", emit.reason, entry.name, error)
             self._forget(entry)
-        except Exception:
-            log.exception("failed to write event %s (%s)", emit.reason, entry.name)
+        except Exception as error:
+            self._clock.crashes.report(f"the event recorder (writing the {emit.reason} event {entry.name})", error)
             self._forget(entry)
 
     def _note_skipped_writes(self, entry: _CachedEvent) -> None:

@@ -1,7 +1,7 @@
 """Run a controller: watch for changes, reconcile keys, apply the actions and requeue.
 
 Controllers only compute actions. The runner handles conflicts, deleted objects, API errors and exceptions from the
-controller, none of which stops it.
+controller, none of which stops it. An exception other than an API error is reported as a crash.
 """
 
 from __future__ import annotations
@@ -30,6 +30,7 @@ from kube32_sim.client.runtime.controller import (
     Controller,
     Create,
     ReconcileResult,
+    SweepError,
     SweepingController,
     Trigger,
 )
@@ -163,7 +164,7 @@ class ControllerRunner:
         """Limit the objects of the first pass and, unless `accepts_key` is None, the keys that are ever reconciled.
 
         The controller is shown the objects of `list_observed` now, so that it can index them, but they cause no work.
-        Instead of being logged, the error of each key that is failing is kept in `errors`.
+        Instead of being logged, the API error of each key that is failing is kept in `errors`.
         """
         self._list_initial = list_initial
         self._accepts_key = accepts_key
@@ -252,9 +253,12 @@ class ControllerRunner:
     def _map_to_keys(self, resource: Resource, stored: StoredObject) -> tuple[str, ...]:
         try:
             return tuple(self._controller.map_to_keys(resource, stored.get_object(), self._informer))
-        except Exception:
-            log.exception("%s: failed to compute the keys for %s %s", self._name, resource.plural, stored.key)
+        except Exception as error:
+            self._report_crash(f"observing {resource.plural} {stored.key}", error)
             return ()
+
+    def _report_crash(self, activity: str, error: Exception) -> None:
+        self._clock.crashes.report(f"the {self._name} controller ({activity})", error)
 
     async def _pop_dirty_keys(self) -> Iterable[str]:
         """Return and clear the dirty keys. The first call includes the keys of all initial objects."""
@@ -363,8 +367,10 @@ class ControllerRunner:
                 else:
                     await self._reconcile(key)
                 await self._informer.wait_until_complete()
-        except Exception:
-            log.exception("%s: failed to list the keys to reconcile", self._name)
+        except SweepError as failure:
+            self._report_crash(f"evaluating {failure.key}", failure.error)
+        except Exception as error:
+            self._report_crash("looking for work", error)
 
     async def _reconcile(self, key: str) -> None:
         if self._accepts_key is not None and not self._accepts_key(key):
@@ -407,8 +413,7 @@ class ControllerRunner:
                 if error.denied_by == "quota" and key not in self._cancel_triggers:
                     self._retry_when_quota_changes(key)
         except Exception as error:
-            level = logging.ERROR if self._record_error(key, repr(error)) else logging.DEBUG
-            log.log(level, "%s: failed to reconcile %s", self._name, key, exc_info=True)
+            self._report_crash(f"reconciling {key or 'the cluster'}", error)
             self._requeue_with_backoff(key, now)
         else:
             self._failures.pop(key, None)

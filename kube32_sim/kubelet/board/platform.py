@@ -65,10 +65,10 @@ class BoardPlatform(Platform):
 
     async def before_pods(self, context: NodeContext) -> None:
         if context.state.is_running and self._node_type.chip is not None:
-            await try_call(FirmwareUpdater(context).sync, f"updating the firmware of {context.name}")
+            await try_call(context.clock, FirmwareUpdater(context).sync, f"updating the firmware of {context.name}")
             if self._rules.loads_modules and self._rules.firmware.sets_overhead:
                 restore = partial(_restore_card_overhead, context, self._node_type.chip)
-                await try_call(restore, f"reading the card of {context.name}")
+                await try_call(context.clock, restore, f"reading the card of {context.name}")
 
     async def after_pods(self, context: NodeContext) -> None:
         """Do nothing, because a board neither disrupts pods nor attaches volumes."""

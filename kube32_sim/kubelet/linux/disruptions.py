@@ -79,7 +79,7 @@ async def disrupt_pods(context: NodeContext) -> None:
     fault = context.state.fault
     if fault.kind == "shutdown":
         _shut_down(context.state, context.clock.now())
-        await try_call(lambda: _power_off_if_due(context), f"shutting down {context.name}")
+        await try_call(context.clock, lambda: _power_off_if_due(context), f"shutting down {context.name}")
     elif resource := eviction.STARVED_RESOURCES.get(fault.kind):
         _evict_one(resource, context)
 

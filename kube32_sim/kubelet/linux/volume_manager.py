@@ -32,7 +32,9 @@ async def report_volumes_in_use(context: NodeContext) -> None:
     if in_use is None:
         return
     patch = {"status": {"volumesInUse": in_use or None}}
-    if not await try_call(lambda: context.status.patch(patch), f"reporting the volumes of {context.name}"):
+    if not await try_call(
+        context.clock, lambda: context.status.patch(patch), f"reporting the volumes of {context.name}"
+    ):
         context.state.volumes_retry_at = context.clock.now() + MAX_RETRY_DELAY
 
 

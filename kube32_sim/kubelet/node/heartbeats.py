@@ -49,7 +49,7 @@ class LeaseRenewer:
                 await self._request_needed.wait()
                 state.requested_at = min(state.requested_at, self._clock.now())
                 await self._node.wait_for_latency()
-                await try_call(self._node.renew, f"renewing the lease of {self._node.name}")
+                await try_call(self._clock, self._node.renew, f"renewing the lease of {self._node.name}")
                 state.requested_at = inf
         finally:
             cancel()
@@ -190,7 +190,7 @@ class StatusReporter:
         self._cancel_timer()
         await self._node.wait_for_latency()
         description = f"reporting the status of node {self._node.name}"
-        state.is_current = await try_call(partial(self._node.report, free), description)
+        state.is_current = await try_call(self._clock, partial(self._node.report, free), description)
         if state.is_current:
             self._schedule(counts_from + self._interval)
             state.backoff = INITIAL_RETRY_DELAY

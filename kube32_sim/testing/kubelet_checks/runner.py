@@ -13,6 +13,7 @@ from typing import Literal, Unpack
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.group_resources import NODES
 from kube32_sim.apimachinery.meta import get_name
+from kube32_sim.apimachinery.util.crashes import BackgroundTaskError
 from kube32_sim.apimachinery.util.hosts import get_client_host, list_remote_hosts
 from kube32_sim.cluster.engine import Engine
 from kube32_sim.options import OptionKeywords, ServeOptions
@@ -201,6 +202,9 @@ def _build_cluster(**fields: Unpack[OptionKeywords]) -> Engine:
 async def _run_joined_check(name: str, bench: Bench) -> CheckResult:
     try:
         await CHECKS[name](bench)
+        bench.cluster.clock.crashes.raise_if_crashed()
+    except BackgroundTaskError as error:
+        return CheckResult(name, "Failed", str(error))
     except (CheckError, ApiError) as error:  # The check's own request fails if the script deletes its object.
         return CheckResult(name, "Failed", describe_failure(bench, error))
     return CheckResult(name, "Passed")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import AsyncIterator
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, nullcontext
 from typing import Any
 
 import pytest
@@ -13,6 +13,7 @@ import pytest_asyncio
 
 from kube32_sim.apimachinery.clock.timestamps import parse_time
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.util.crashes import BackgroundTaskError
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.client import LEASES
 from kube32_sim.client.runtime.leader_election import (
@@ -290,20 +291,20 @@ async def test_failed_term_start_is_retried(election: Election, stage: str) -> N
 
     elector = election.build_elector("it", start_term)
     elector.start()
-    await election.cluster.advance(4 * MAX_RETRY_DELAY)
+    with pytest.raises(BackgroundTaskError, match="starting the leader") if stage == "start" else nullcontext():
+        await election.cluster.advance(4 * MAX_RETRY_DELAY)
     assert (list(election.terms), len(attempts)) == (["it"], 3)
     assert attempts == ["it 1", "it 2", "it 3"]
     await elector.stop()
     assert election.terms == {}
 
 
-@pytest.mark.logs_exception
 async def test_repeatedly_failing_leader_yields_to_another_candidate(election: Election) -> None:
     attempts: list[str] = []
 
     async def start_term(stack: AsyncExitStack) -> None:
         attempts.append(CURRENT_TERM.get())
-        raise OSError("no")
+        raise ApiError(503, "ServiceUnavailable", "etcd does not answer")
 
     elector = election.build_elector("it", start_term)
     elector.start()
@@ -314,14 +315,13 @@ async def test_repeatedly_failing_leader_yields_to_another_candidate(election: E
     await elector.stop()
 
 
-@pytest.mark.logs_exception
 async def test_repeatedly_failing_leader_retries_without_other_candidates(election: Election) -> None:
     attempts: list[str] = []
 
     async def start_term(stack: AsyncExitStack) -> None:
         attempts.append(CURRENT_TERM.get())
         if len(attempts) <= 3:
-            raise OSError("no")
+            raise ApiError(503, "ServiceUnavailable", "etcd does not answer")
         await _start_component(stack, RecordingCallbacks(election.terms, "it"))
 
     elector = election.build_elector("it", start_term)
@@ -365,7 +365,7 @@ async def test_term_stops_all_components_even_if_one_fails(
     await election.cluster.clock.settle()
     await elector.stop()
     assert stopped == ["boards", "loops", "recorder"]
-    assert "failed to stop the leader callbacks for the lease kube32-sim" in caplog.text
+    assert "stopping the leader callbacks for the lease kube32-sim crashed" in caplog.text
 
 
 def make_borrower(election: Election, identity: str) -> LeaderElector:

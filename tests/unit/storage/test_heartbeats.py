@@ -153,7 +153,7 @@ async def test_only_opted_in_listeners_receive_heartbeats(store: MemoryStore) ->
 
 
 async def test_only_opted_in_watchers_receive_heartbeats(store: MemoryStore) -> None:
-    broadcaster = WatchBroadcaster(store, VirtualClock().task_counter)
+    broadcaster = WatchBroadcaster(store, VirtualClock())
     received: dict[bool, list[Any]] = {True: [], False: []}
     watchers = [
         broadcaster.add_watcher(

@@ -8,6 +8,7 @@ import pytest
 
 from kube32_sim.apimachinery import selectors
 from kube32_sim.apimachinery.clock.virtual import VirtualClock
+from kube32_sim.apimachinery.errors import bad_request
 from kube32_sim.apimachinery.field_selectors import compile_field_selector
 from kube32_sim.apimachinery.util.tasks import yield_to_loop
 from kube32_sim.apiserver.registry.lists import build_selection
@@ -34,7 +35,7 @@ class WatchHarness:
     def __init__(self, make_store) -> None:
         self.clock = VirtualClock()
         self.store = make_store(self.clock)
-        self.broadcaster = WatchBroadcaster(self.store, self.clock.task_counter)
+        self.broadcaster = WatchBroadcaster(self.store, self.clock)
         self.resource_type = get_type("", "pods")
 
     def selection(self, namespace="", labels="", fields="") -> Selection:
@@ -264,7 +265,17 @@ async def test_encoding_error_disconnects_only_watchers_of_that_encoding(harness
     assert disconnected == ["one", "two"]
     assert [key for _, key, _ in seen] == ["a/a", "a/b", "a/c"]
     assert harness.broadcaster.count_watchers() == 1
-    assert "failed to encode a watch event for pods a/b" in caplog.text
+    assert "encoding a watch event for pods a/b crashed" in caplog.text
+    assert harness.clock.crashes.has_crashed
+
+
+async def test_object_that_an_encoder_rejects_ends_the_watch_without_a_crash(harness: WatchHarness) -> None:
+    encoder, disconnect = Mock(encode=Mock(side_effect=bad_request("odd"))), Mock()
+    harness.broadcaster.add_watcher(PODS, Selection(), encoder, Mock(), disconnect).go_live()
+    await harness.put("a", "a")
+    await harness.settle()
+    disconnect.assert_called_once()
+    assert not harness.clock.crashes.has_crashed
 
 
 @pytest.mark.logs_exception
@@ -278,6 +289,7 @@ async def test_delivery_error_disconnects_only_that_watcher(harness: WatchHarnes
     disconnect.assert_called_once()
     assert [key for _, key, _ in seen] == ["a/a", "a/b"]
     assert "failed to send events to a watcher of pods" in caplog.text
+    assert not harness.clock.crashes.has_crashed
 
 
 async def test_backlog_limit_counts_events_not_batches(harness: WatchHarness) -> None:

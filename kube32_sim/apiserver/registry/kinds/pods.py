@@ -5,9 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Protocol
 
+from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.group_resources import NODES, PODS
+from kube32_sim.apimachinery.meta import get_namespaced_name
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.crashes import CrashMonitor
 from kube32_sim.apiserver.admission.plugins import pod_topology
 from kube32_sim.apiserver.registry.write import KindHook, Write
 from kube32_sim.storage.interface import Store
@@ -32,8 +35,11 @@ class PodBindingHook(KindHook):
 
     guard_key = "pods"
 
-    def __init__(self, store: Store, binder: Binder, on_created: Callable[[JsonObject], None]) -> None:
+    def __init__(
+        self, store: Store, binder: Binder, on_created: Callable[[JsonObject], None], crashes: CrashMonitor
+    ) -> None:
         self.binder = binder
+        self._crashes = crashes
         self._store = store
         self._on_created = on_created
 
@@ -45,7 +51,11 @@ class PodBindingHook(KindHook):
             return
         # Bind in a dry run too, so that the response shows what would be stored.
         pod = write.obj
-        self.binder.bind_on_create(pod, write.context.now)
+        try:
+            self.binder.bind_on_create(pod, write.context.now)
+        except Exception as error:  # An error response alone is not enough, because an operator would just retry.
+            self._crashes.report(f"the scheduler (placing the new pod {get_namespaced_name(pod)})", error)
+            raise errors.internal_error(f"the scheduler crashed with {error!r}; this is a bug in kube32-sim") from error
         node = self._store.get(NODES, pod["spec"].get("nodeName", ""))
         if node is not None:
             pod_topology.add_topology_labels(pod, node.labels)

@@ -6,6 +6,7 @@ import pytest
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.clock.virtual import EPOCH
+from kube32_sim.apimachinery.util.crashes import BackgroundTaskError
 from kube32_sim.apimachinery.util.tasks import yield_to_loop
 from kube32_sim.apiserver.admission.webhook.review import build_denied_error
 from kube32_sim.client import CONFIG_MAPS, PODS
@@ -159,9 +160,10 @@ async def test_exception_is_logged_and_other_keys_still_run(env, caplog):
 
     controller = FakeController(reconcile)
     env.run(controller, 1.0)
-    await env.clock.advance(1.0)
+    with pytest.raises(BackgroundTaskError, match="broken"):
+        await env.clock.advance(1.0)
     assert controller.seen == [(0.0, "d/a"), (0.0, "d/b"), (1.0, "d/a")]
-    assert "fake: failed to reconcile d/a" in caplog.text
+    assert "the fake controller (reconciling d/a) crashed" in caplog.text
     assert "broken" in caplog.text
 
 
@@ -220,9 +222,10 @@ async def test_object_is_logged_and_skipped_if_computing_its_keys_fails(env, cap
     await env.put("b")
     controller = FailingKeysController()
     env.run(controller, 1.0)
-    await env.clock.settle()
+    with pytest.raises(BackgroundTaskError, match="confused"):
+        await env.clock.settle()
     assert controller.seen == [(0.0, "d/b")]
-    assert "failed to compute the keys for configmaps d/a" in caplog.text
+    assert "the fake controller (observing configmaps d/a) crashed" in caplog.text
 
 
 async def test_sweep_runs_each_pass_and_sees_earlier_reconciles(env):
@@ -250,7 +253,8 @@ async def test_sweep_error_is_logged_and_due_keys_still_run(env, caplog):
 
     controller = FailingSweeper(lambda key, now: ReconcileResult(requeue_at=EPOCH + 3))
     env.run(controller, 1.0)
-    await env.clock.advance(3.0)
+    with pytest.raises(BackgroundTaskError, match="swept away"):
+        await env.clock.advance(3.0)
     assert [when for when, _ in controller.seen] == [0.0, 3.0]
     assert "swept away" in caplog.text
 

@@ -7,6 +7,7 @@ import logging
 import pytest
 
 from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.util.crashes import BackgroundTaskError
 from kube32_sim.apimachinery.util.tasks import yield_to_loop
 from kube32_sim.client import CONFIG_MAPS
 from kube32_sim.client.runtime.apply import apply
@@ -143,7 +144,8 @@ async def test_repeated_failure_is_logged_once_until_it_changes_or_clears(env, c
     assert len(await warnings_for("is full")) == 1
     env.client.fails["update"] = ValueError("odd")
     caplog.clear()
-    await env.clock.advance(600.0)
+    with pytest.raises(BackgroundTaskError, match="odd"):
+        await env.clock.advance(600.0)
     assert [record.levelno for record in caplog.records if record.levelno >= logging.WARNING] == [logging.ERROR]
 
 

@@ -4,6 +4,8 @@ import pytest
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.clock.virtual import EPOCH, VirtualClock
+from kube32_sim.apimachinery.util.crashes import BackgroundTaskError
+from kube32_sim.client import UnreachableError
 from kube32_sim.client.runtime import recorder as recording
 from kube32_sim.client.runtime.controller import Emit
 from kube32_sim.client.runtime.recorder import EventRecorder
@@ -151,10 +153,9 @@ async def test_repeat_after_an_hour_creates_new_event(recorder, client, clock):
         (errors.forbidden("", "events", "", "namespace d is being terminated"), ""),
         (errors.not_found("", "namespaces", "d"), ""),
         (errors.bad_request("odd"), "was rejected: odd"),
-        (OSError("down"), "failed to write event"),
+        (UnreachableError("down"), ""),
     ],
 )
-@pytest.mark.logs_exception
 async def test_failed_event_is_dropped_and_later_events_are_written(recorder, client, clock, error, logged, caplog):
     client.write_error = error
     recorder.record(emit("a"))
@@ -165,6 +166,19 @@ async def test_failed_event_is_dropped_and_later_events_are_written(recorder, cl
     recorder.record(emit("a"))
     recorder.record(emit("b"))
     await clock.settle()
+    assert client.message_counts() == [("a", 1), ("b", 1)]
+
+
+@pytest.mark.logs_exception
+async def test_unexpected_exception_is_a_crash_and_later_events_are_written(recorder, client, clock):
+    client.write_error = LookupError("broken")
+    recorder.record(emit("a"))
+    with pytest.raises(BackgroundTaskError, match="the event recorder"):
+        await clock.settle()
+    client.write_error = None
+    recorder.record(emit("a"))
+    recorder.record(emit("b"))
+    await clock.task_counter.wait_until_settled()
     assert client.message_counts() == [("a", 1), ("b", 1)]
 
 
