@@ -11,6 +11,7 @@ from typing import NamedTuple
 from kube32_sim.apimachinery.group_resources import PODS
 from kube32_sim.apimachinery.meta import get_namespaced_name
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.crashes import BackgroundTaskError
 from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apis.core.pod.state import is_finished
 from kube32_sim.cli.commands.output import write_stdout
@@ -62,6 +63,16 @@ async def simulate(
     parsed: argparse.Namespace, state: ClusterState, manifests: Sequence[Manifest], *, has_question: bool
 ) -> int:
     """Print the result and return the exit status."""
+    try:
+        result = await _run_in_copy(parsed, state, manifests, has_question=has_question)
+    except BackgroundTaskError as error:
+        raise PreviewError(f"the preview has no answer: {error}") from None
+    return _print_answer(parsed, result) if isinstance(result, Answer) else print_prediction(parsed, result)
+
+
+async def _run_in_copy(
+    parsed: argparse.Namespace, state: ClusterState, manifests: Sequence[Manifest], *, has_question: bool
+) -> Answer | Prediction:
     check_manifests(manifests, len(state.nodes), MAX_PODS)
     total = sum(count_requested_pods(manifest, len(state.nodes)) for manifest in manifests)
     details = wants_details(parsed) and not has_question
@@ -71,22 +82,22 @@ async def simulate(
     state = apply_board_rules(state, strict=parsed.strict, firmware=get_firmware(parsed.firmware))
     async with open_copy(state, parsed.profile, partial(PreviewControlPlane, parent=parent), manifests) as cluster:
         if parsed.how_many:
-            return _print_answer(parsed, await _count_pods(parsed, cluster, manifests))
+            return await _count_pods(parsed, cluster, manifests)
         if parsed.nodes_needed:
-            return _print_answer(parsed, await _count_nodes(parsed, cluster, manifests))
+            return await _count_nodes(parsed, cluster, manifests)
         if parsed.explain is not None and not parsed.filename:
             # Unlike `predict`, this keeps the log that has the decision, if the pod was scheduled in the copy.
             pod = _find_pending_pod(parsed.explain, cluster, parsed.namespace)
             audit_pending_pod(cluster, pod)
-            return _print_answer(parsed, await _explain(parsed, cluster, pod))
+            return await _explain(parsed, cluster, pod)
         with show_progress_bar(total, "pods") as cluster.on_pod_created:
             prediction = await predict(cluster, manifests, details=details, limit=parsed.limit)
         cluster.on_pod_created = int
         if not has_question:
-            return print_prediction(parsed, prediction)
+            return prediction
         if prediction.rejections:
             raise PreviewError("\n".join(prediction.rejections))
-        return _print_answer(parsed, await _answer(parsed, cluster, prediction))
+        return await _answer(parsed, cluster, prediction)
 
 
 def _print_answer(parsed: argparse.Namespace, answer: Answer) -> int:

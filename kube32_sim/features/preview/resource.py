@@ -16,6 +16,7 @@ from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.errors import FieldError
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.crashes import BackgroundTaskError
 from kube32_sim.apimachinery.util.offload import offload, report_work, run_step
 from kube32_sim.apis.sim import GROUP
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig
@@ -89,7 +90,7 @@ class PreviewResource:
         self._cancel_expiry: Callable[[], object] = lambda: None
 
     async def preview(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
-        """Compute a preview and return the object with its status. Raise ApiError (403 or 422) on failure."""
+        """Compute a preview and return the object with its status. Raise ApiError (403, 422 or 500) on failure."""
         for plural in ("nodes", "pods"):
             authorize_read(
                 self._registry.authorizer, request, AuthorizationAttributes("list", "", "v1", plural), "a preview"
@@ -112,6 +113,8 @@ class PreviewResource:
             raise errors.invalid(
                 GROUP, KIND, name, list(_to_field_errors(error, preview_request))[:MAX_CAUSES]
             ) from None
+        except BackgroundTaskError as error:
+            raise errors.internal_error(f"the preview has no answer: {error}") from None
         echoed = {key: metadata[key] for key in ("name", "labels", "annotations") if metadata.get(key)}
         document = build_document(prediction, preview_request.profile)
         return {**document, "metadata": echoed, "spec": {**spec, "profile": preview_request.profile}}

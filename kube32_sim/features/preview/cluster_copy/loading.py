@@ -226,6 +226,10 @@ class StateLoader:
         if kind in WORKLOAD_KINDS and not get_nested(obj, "spec.template.spec.containers"):
             # Skip a handwritten workload without containers, whose controller could not create any pod.
             return
+        # A handwritten Deployment may lack the selector that its controller needs to build a ReplicaSet.
+        if kind == "Deployment" and self._upstream and "selector" not in obj["spec"]:
+            selector = {"matchLabels": get_nested(obj, "spec.template.metadata.labels") or {}}
+            obj = {**obj, "spec": {**obj["spec"], "selector": selector}}
         # The API server generates a selector for every Job, so only a handwritten one lacks it. Add an equivalent.
         if kind == "Job" and "selector" not in obj["spec"]:
             selector = {"matchLabels": {"job-name": get_name(obj)}}

@@ -25,7 +25,11 @@ async def open_copy(
     manifests: Sequence[Manifest] = (),
     max_pods: int = MAX_PODS,
 ) -> AsyncIterator[ClusterCopy]:
-    """Yield a settled copy of a cluster that is ready for applying `manifests`."""
+    """Yield a settled copy of a cluster that is ready for applying `manifests`.
+
+    Raises:
+        BackgroundTaskError: The copy has crashed. The end of the block may raise this, so give no answer before then.
+    """
     cluster = ClusterCopy(state, profile, factory, infer_admission(state, manifests), max_pods)
     try:
         await cluster.load(manifests)
@@ -36,6 +40,8 @@ async def open_copy(
         yield cluster
     finally:
         await cluster.close()
+        # This replaces any error of the block, which may be a mere consequence of the crash.
+        cluster.clock.crashes.raise_if_crashed()
 
 
 def _report_initial_state(cluster: ClusterCopy) -> None:
