@@ -185,8 +185,8 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
     _add_cluster_sections(item, report, getattr(item, "funcargs", None) or {})
 
 
-def _add_cluster_sections(item: pytest.Item, report: pytest.TestReport, fixture_values: Mapping[str, object]) -> None:
-    """Add a section to the report for each running cluster that the test uses."""
+def _iter_used_clusters(item: pytest.Item, fixture_values: Mapping[str, object]) -> Iterator[FixtureCluster]:
+    """Yield the running clusters that a test uses."""
     for entry in item.config.stash[CLUSTERS]:
         has_requests = entry.engine.log_requests().count > entry.first_request
         is_used = entry.fixture in getattr(item, "fixturenames", ()) or (
@@ -195,8 +195,21 @@ def _add_cluster_sections(item: pytest.Item, report: pytest.TestReport, fixture_
         # A test on a copy depends on the template's fixture, but the template's state says nothing about its failure.
         if isinstance(item, pytest.Function) and entry.handle is fixture_values.get(TEMPLATE_FIXTURE):
             is_used = not {entry.fixture, TEMPLATE_FIXTURE}.isdisjoint(inspect.signature(item.function).parameters)
-        if entry.running.is_closed or not is_used:
-            continue
+        if is_used and not entry.running.is_closed:
+            yield entry
+
+
+@pytest.hookimpl(trylast=True, specname="pytest_runtest_call")
+def pytest_runtest_call_crashes(item: pytest.Item) -> None:
+    """Fail a test that has passed on a crashed cluster. A shared cluster's teardown would blame only the last test."""
+    __tracebackhide__ = True
+    for entry in _iter_used_clusters(item, getattr(item, "funcargs", None) or {}):
+        entry.engine.clock.crashes.raise_if_crashed()
+
+
+def _add_cluster_sections(item: pytest.Item, report: pytest.TestReport, fixture_values: Mapping[str, object]) -> None:
+    """Add a section to the report for each running cluster that the test uses."""
+    for entry in _iter_used_clusters(item, fixture_values):
         # A late import saves about 600 ms for pytest runs that start no cluster.
         from kube32_sim.testing.report import describe_cluster
 
