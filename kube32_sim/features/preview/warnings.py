@@ -347,6 +347,12 @@ class Kind(Enum):
         "the choice of victims",
         "Kestrel may evict {objects} instead of a victim that has the same priority and started in the same second",
     )
+    PREEMPTION_OVERLAP = Definition(
+        Severity.UNCERTAIN,
+        "preemptions that overlap later pods",
+        "a cluster may choose other nodes or victims, because it places later pods while the victims of {objects} are "
+        "still stopping; to get this result, apply the pods one at a time and let each preemption finish",
+    )
     NO_PODS = Definition(Severity.UNCERTAIN, "workloads without pods", "{objects}: creates no pods: {reason}")
 
     SEARCH_STOPPED = Definition(Severity.PESSIMISTIC, "an unfinished search", "the search stopped at {count} nodes")

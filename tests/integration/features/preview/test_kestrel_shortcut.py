@@ -11,8 +11,9 @@ from kube32_sim.apis.core.pod import PREFERRED, REQUIRED
 from kube32_sim.client import CONFIG_MAPS, DEPLOYMENTS, NODES, PODS, PRIORITY_CLASSES, SERVICES
 from kube32_sim.cluster.engine import Engine
 from kube32_sim.features.preview import resource
-from tests.integration.features.preview.helpers import HOSTNAME, WEB, board, machine, nodes_of, preview
+from tests.integration.features.preview.helpers import HOSTNAME, WEB, board, machine, nodes_of, preview, requesting
 from tests.support import objects
+from tests.support.endless_preemption import build_affinity
 from tests.support.seeds import choose_size, seeds
 
 ECHO = "wasm://embedded/echo"
@@ -68,6 +69,60 @@ async def test_each_preemption_ends_before_the_next_pod_and_victims_do_not_preem
         high["spec"]["nodeSelector"] = {HOSTNAME: "linux-0"}
         warnings = await preview_both_ways(cluster, high, build_pod("next", "7Gi"))
     assert "preempted pods would get no new node: default/middle" in warnings
+
+
+@pytest.fixture
+async def linux():
+    async with Engine(profile="kestrel", clock="virtual", nodes="linux=2") as cluster:
+        await create_priority_classes(cluster)
+        yield cluster
+
+
+def build_cpu_pod(name: str, cpu: str, priority: int = 0, app: str = "other", **spec) -> JsonObject:
+    spec |= {"containers": requesting(cpu), "priorityClassName": f"p{priority}"}
+    return objects.pod(name, spec=spec, labels={"app": app})
+
+
+async def start_in_turn(cluster: Engine, *pods: JsonObject) -> None:
+    for pod in pods:
+        await cluster.client.create(PODS, "default", pod)
+        await cluster.advance("10s")
+
+
+async def test_later_pod_satisfies_the_affinity_of_an_earlier_one(linux: Engine) -> None:
+    cache = build_cpu_pod("cache", "1", affinity=build_affinity("podAffinity", "db", HOSTNAME))
+    status = await preview(linux, pods=[cache, build_cpu_pod("db", "1", app="db")])
+    assert nodes_of(status) == ["linux-0", "linux-0"]
+
+
+async def test_later_preemption_frees_room_for_an_earlier_pod(linux: Engine) -> None:
+    await start_in_turn(linux, build_cpu_pod("low", "4"), build_cpu_pod("high", "4", priority=2))
+    status = await preview(linux, pods=[build_cpu_pod("small", "1"), build_cpu_pod("urgent", "2", priority=2)])
+    assert nodes_of(status) == ["linux-0", "linux-0"]
+
+
+async def test_pod_that_no_later_pod_can_help_needs_no_copy(linux: Engine, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delattr(resource, "open_copy")
+    status = await preview(linux, pods=[build_cpu_pod("huge", "5"), build_cpu_pod("small", "1")])
+    assert nodes_of(status) == [None, "linux-0"]
+
+
+async def test_pod_after_a_preemptor_gets_a_warning_whose_remedy_works(linux: Engine) -> None:
+    await start_in_turn(linux, build_cpu_pod("low", "3800m"), build_cpu_pod("high", "2900m", priority=2))
+    pods = [build_cpu_pod("urgent", "2", priority=2), build_cpu_pod("small", "900m")]
+    warnings = await preview_both_ways(linux, *pods)
+    assert "while the victims of default/urgent are still stopping" in warnings[-1]
+    assert "apply the pods one at a time" in warnings[-1]
+    assert nodes_of(await preview(linux, pods=pods)) == ["linux-0", "linux-0"]
+    await start_in_turn(linux, *pods)
+    assert (await linux.client.get(PODS, "default", "small"))["spec"]["nodeName"] == "linux-0"
+
+
+async def test_one_warning_names_every_preemptor_but_the_last_pod(linux: Engine) -> None:
+    await start_in_turn(linux, *(build_cpu_pod(f"low-{number}", "2") for number in range(4)))
+    warnings = await preview_both_ways(linux, *(build_cpu_pod(name, "2", priority=2) for name in "abc"))
+    (warning,) = (text for text in warnings if "one at a time" in text)
+    assert "the victims of default/a, default/b are" in warning
 
 
 async def test_plain_pod_needs_no_copy_of_the_cluster(cardputer: Engine, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -169,6 +224,8 @@ def build_random_pod(name: str, rng: random.Random, unit: str) -> JsonObject:
     if rng.random() < 0.3:
         rules = rng.choice(({REQUIRED: [WEB]}, {PREFERRED: [{"weight": 1, "podAffinityTerm": WEB}]}))
         pod["spec"]["affinity"] = {"podAntiAffinity": rules}
+    elif rng.random() < 0.3:
+        pod["spec"]["affinity"] = {"podAffinity": {REQUIRED: [WEB]}}
     if rng.random() < 0.05:
         pod["spec"]["containers"].append(objects.container(name="second"))
     return pod
@@ -202,3 +259,18 @@ async def test_random_pods_get_the_same_answer_both_ways(seed: int) -> None:
             await preview_both_ways(
                 cluster, *(build_random_pod(f"new-{n}", rng, unit) for n in range(rng.randint(1, 3)))
             )
+
+
+def build_dependent_pod(name: str, rng: random.Random) -> JsonObject:
+    """Build a pod that is plain enough for the shortcut, and that often has to join or avoid another app."""
+    pod = build_cpu_pod(name, rng.choice("1123"), rng.randrange(3), app=rng.choice("ab"))
+    if kind := rng.choice(("podAffinity", "podAffinity", "podAntiAffinity", None, None)):
+        pod["spec"]["affinity"] = build_affinity(kind, rng.choice("ab"), HOSTNAME)
+    return pod
+
+
+@pytest.mark.parametrize("seed", seeds(range(choose_size(10, long=200))))
+async def test_random_pods_that_depend_on_each_other_get_the_same_answer_both_ways(linux: Engine, seed: int) -> None:
+    rng = random.Random(seed)
+    for _ in range(5):
+        await preview_both_ways(linux, *(build_dependent_pod(f"new-{n}", rng) for n in range(rng.randint(2, 6))))

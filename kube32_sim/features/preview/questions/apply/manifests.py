@@ -15,7 +15,7 @@ from kube32_controllers.common.util.source import to_resource
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.group_resources import API_SERVICES, CRD_KIND
 from kube32_sim.apimachinery.leniency import LAST_APPLIED
-from kube32_sim.apimachinery.meta import get_annotations, get_nested, get_storage_key
+from kube32_sim.apimachinery.meta import get_annotations, get_namespaced_name, get_nested, get_storage_key
 from kube32_sim.apimachinery.patch.three_way import build_patch
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer import field_validation
@@ -168,6 +168,7 @@ class Applier:
             previous = self.applied[-1][1] if self.applied else {}
             follows_preemptor = get_nested(previous, "status.nominatedNodeName") and not uses_hardware(previous["spec"])
             if manifest.kind == "Pod" and follows_preemptor and self._cluster.requeues_standalone_pods:
+                self._cluster.warnings.add(Kind.PREEMPTION_OVERLAP, get_namespaced_name(previous))
                 await self._cluster.settle()
             for text in manifest.warnings:
                 self._cluster.warnings.add(Kind.INVALID_FIELD, manifest.source, problem=text)

@@ -41,6 +41,7 @@ class PodPlacer:
         self._cache = scheduler.cache
         self._evaluator = NodeEvaluator(self._algorithm)
         self._placed: list[Pod] = []
+        self._unschedulable: list[Pod] = []
         self._names: dict[Pod, str] = {}
         self._preemptors: dict[Pod, str] = {}
         self._needs_new_report = False
@@ -59,6 +60,7 @@ class PodPlacer:
         results = self._evaluator.evaluate(spec) if details else ()
         node = decision.node or decision.nominated
         if not node:
+            self._unschedulable.append(entry)
             return Placement(pod, "", None, decision.message, node_results=results)
         if decision.score is None:
             tied = []
@@ -79,6 +81,13 @@ class PodPlacer:
             message += f" after evicting {pluralize(len(victims), 'pod')}"
         score = decision.score
         return Placement(pod, node, score, message, tuple(tied) if len(tied) > 1 else (), victims, results)
+
+    def may_unblock_earlier_pod(self, placement: Placement) -> bool:
+        """Return whether a placement could let in a pod that found no node, which a running scheduler would retry.
+
+        A preemption can free more than it needs, and any placed pod can satisfy another's affinity.
+        """
+        return bool(placement.node) and any(placement.victims or pod.spec.affinity_terms for pod in self._unschedulable)
 
     def retry_pending(self, *, has_freed_room: bool) -> None:
         """Try the victims that have no node until no further one fits, as a running scheduler does by itself."""
@@ -156,6 +165,8 @@ def place_pods(
     placements = []
     for pod in pods:
         placement = placer.place(pod, details=details)
+        if placer.may_unblock_earlier_pod(placement):
+            return None
         placer.retry_pending(has_freed_room=bool(placement.victims))
         best = limit_results(placement.node_results, placement.node, limit)
         placements.append(replace(placement, node_results=best, omitted=len(placement.node_results) - len(best)))
@@ -172,6 +183,7 @@ def place_pods(
     victims = [victim for item in placements for victim in item.victims]
     warnings.add(Kind.VICTIM_STRANDED, (victim.pod for victim in victims if not victim.node))
     warnings.add(Kind.KESTREL_IGNORES, (victim.pod for victim in victims), constraint="PodDisruptionBudgets")
+    warnings.add(Kind.PREEMPTION_OVERLAP, (item.pod.key for item in placements[:-1] if item.victims))
     check_victim_order(state, placements, warnings)
     if boards:
         _check_boards(placements, placer.scheduler)
