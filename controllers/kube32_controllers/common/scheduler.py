@@ -162,6 +162,7 @@ class Scheduler(SweepingController):
 
     Attributes:
         on_attempt: Called before each decision about a pod. Previews record the reasons with it.
+        on_preemption: Called with a pod and its victims, just before they are evicted.
         is_held_back: If set, the pending pods for which it is true are not tried yet.
         preemptions: The history of each pending pod that has preempted others, by its UID.
     """
@@ -176,6 +177,7 @@ class Scheduler(SweepingController):
         self.cache = self.algorithm.cache
         self.metrics = SchedulingMetrics()
         self.on_attempt: Callable[[JsonObject, PodInfo], None] = lambda pod, info: None
+        self.on_preemption: Callable[[PodInfo, list[JsonObject]], None] = lambda info, victims: None
         self.is_held_back: Callable[[JsonObject], bool] | None = None
         self.preemptions: dict[str, PreemptionHistory] = {}
         self._interval = interval
@@ -323,6 +325,7 @@ class Scheduler(SweepingController):
             return ReconcileResult(requeue_at=retry_at)
         history.repeats += is_repeat
         history.time = now
+        self.on_preemption(info, list(filter(None, victims)))
         return result
 
     @abstractmethod

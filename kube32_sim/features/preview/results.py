@@ -92,12 +92,16 @@ class WorkloadOutcome:
 
 @dataclass(frozen=True, slots=True)
 class Victim:
-    """A preempted pod (`namespace/name`) and its new node, or else "" and the `phase` in which it is left."""
+    """A preempted pod (`namespace/name`) and its new node, or else "" and the `phase` in which it is left.
+
+    `is_direct` is false if the pod makes room not for the placed pod, but for another, such as a victim's replacement.
+    """
 
     pod: str
     priority: int
     node: str = ""
     phase: Literal["Pending", "Deleted", "Failed"] = "Pending"
+    is_direct: bool = True
 
 
 class NodeResult(NamedTuple):
@@ -130,7 +134,7 @@ class Placement:
         node: The selected node, or "" if the pod fits nowhere.
         score: The node's score, or None if the node was not selected by scoring.
         tied: The nodes that share the best score, or empty if there was no tie.
-        victims: Preempted pods in eviction order.
+        victims: Preempted pods in eviction order, including those that the replacements of victims preempt.
         node_results: Per-node results before preemption, if details were requested.
         note: A kubelet rejection or a later preemption, or "".
         omitted: Number of node results that `limit_results` dropped.

@@ -9,9 +9,9 @@ from dataclasses import dataclass, field
 from kube32_controllers.upstream.deployment.replica_sets import strip_hash_label
 
 from kube32_sim.apimachinery.group_resources import DEPLOYMENTS
-from kube32_sim.apimachinery.meta import find_condition, get_controller_of
+from kube32_sim.apimachinery.meta import get_controller_of
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.state import is_active, is_terminating
+from kube32_sim.apis.core.pod.state import is_active
 from kube32_sim.client import PODS
 from kube32_sim.client.runtime.controller import Emit
 from kube32_sim.features.preview.results import NodeResult, Workload
@@ -66,7 +66,7 @@ def list_workload_pods(store: Store, owner: StoredObject) -> list[StoredObject]:
 
 @dataclass(slots=True)
 class SchedulingRecord:
-    """The details of the decision that gave a pod its node. `victims` holds the preempted pods."""
+    """The details of the decision that gave a pod its node. `victims` holds the pods that were in its way."""
 
     node: str
     score: int | None
@@ -99,6 +99,8 @@ class ChangeLog:
         already_ended: Those of them that had finished or were terminating anyway.
         refusals: The first reason why each standalone pod got no node, if pods are scheduled on creation.
         preemptors: The `namespace/name` of the pod that preempted each victim.
+        chains: The victims of each pod that started a chain of preemptions, by UID and in order. A chain continues
+            when the replacement of a victim preempts another pod.
         replacements: The pod that replaces each victim or failed pod.
         failed_creates: The event of each controller whose latest attempt to create a pod or claim failed.
         denied_by_quota: The workloads to which a quota denied a pod.
@@ -117,6 +119,7 @@ class ChangeLog:
     decisions: dict[str, SchedulingRecord] = field(default_factory=dict)
     refusals: dict[str, SchedulingRecord] = field(default_factory=dict)
     preemptors: dict[str, str] = field(default_factory=dict)
+    chains: dict[str, dict[str, JsonObject]] = field(default_factory=dict)
     replacements: dict[str, str] = field(default_factory=dict)
     failed_creates: dict[str, Emit] = field(default_factory=dict)
     denied_by_quota: set[Workload] = field(default_factory=set)
@@ -124,6 +127,8 @@ class ChangeLog:
     pod_warnings: dict[str, str] = field(default_factory=dict)
     start_assumptions: dict[str, list[str]] = field(default_factory=dict)
     _attempted: set[str] = field(default_factory=set)
+    # This maps each victim and each replacement to the pod that started its chain.
+    _initiators: dict[str, str] = field(default_factory=dict)
     _unreplaced: dict[Workload, deque[str]] = field(default_factory=lambda: defaultdict(deque))
     _evaluator: NodeEvaluator | None = None
 
@@ -161,11 +166,6 @@ class ChangeLog:
             self.deleted[stored.uid] = stored.get_object()
             if not is_active((event.previous or stored).get_object()):
                 self.already_ended.add(stored.uid)
-            # `observe_attempt` records only a pod's first victims, which also stand for their evicted replacements.
-            reason = find_condition(stored.get_object(), "DisruptionTarget").get("reason")
-            is_later_victim = reason == "PreemptionByScheduler" and stored.uid not in self.preemptors
-            if is_later_victim and stored.uid in self.replacements.values():
-                self._unreplaced[find_workload(self.store, stored.get_object())].append(stored.uid)
         if record := self.created.get(stored.uid):
             record.latest = stored
             record.is_deleted = is_deleted
@@ -183,7 +183,9 @@ class ChangeLog:
         workload = find_workload(self.store, pod)
         self.created[stored.uid] = PodRecord(pod, stored, workload, has_old_template(self.store, pod))
         if victims := self._unreplaced.get(workload):
-            self.replacements[victims.popleft()] = stored.uid
+            replaced = victims.popleft()
+            self.replacements[replaced] = stored.uid
+            self._initiators[stored.uid] = self._initiators.get(replaced, replaced)
         for owner in stored.owners:
             if (failure := self.failed_creates.pop(owner, None)) and failure.is_quota_denial:
                 self.delayed_by_quota[workload] = None
@@ -210,11 +212,20 @@ class ChangeLog:
         victims = (self.store.get(PODS.group_resource, key) for key in decision.victims if key not in waiting)
         record.victims = [victim.get_object() for victim in victims if victim is not None]
         self.decisions[info.uid] = record
-        for victim in record.victims:
+
+    def observe_preemption(self, preemptor: PodInfo, victims: Sequence[JsonObject]) -> None:
+        """Record the pods that the scheduler is about to evict, which can differ from those of its first decision."""
+        initiator = self._initiators.get(preemptor.uid, preemptor.uid)
+        for victim in victims:
             uid = victim["metadata"]["uid"]
-            if uid not in self.preemptors and not is_terminating(victim):
-                self.preemptors[uid] = f"{pod['metadata']['namespace']}/{pod['metadata']['name']}"
-                self._unreplaced[find_workload(self.store, victim)].append(uid)
+            if uid in self.preemptors:
+                continue  # The scheduler is retrying a deletion that failed.
+            self.preemptors[uid] = preemptor.key
+            self._unreplaced[find_workload(self.store, victim)].append(uid)
+            # A victim also stands for its replacements, so a chain that evicts those too lists only the victim.
+            if self._initiators.get(uid) != initiator:
+                self._initiators[uid] = initiator
+                self.chains.setdefault(initiator, {})[uid] = victim
 
     def evaluate(self, info: PodInfo, decision: Decision) -> SchedulingRecord:
         """Describe a decision, including the result of each node in the scheduler's current state."""

@@ -164,6 +164,7 @@ class ClusterCopy:
         self._control_plane = factory(spec)
         self.scheduler = self._control_plane.scheduler
         self.scheduler.on_attempt = self._observe_attempt
+        self.scheduler.on_preemption = self._observe_preemption
         self.scheduler.is_held_back = self.has_given_up_preempting
         self.registry = self._control_plane.registry
         self.client = self._control_plane.client
@@ -429,6 +430,9 @@ class ClusterCopy:
 
     def _observe_attempt(self, pod: JsonObject, info: PodInfo) -> None:
         self.experiment.log.observe_attempt(pod, info)
+
+    def _observe_preemption(self, preemptor: PodInfo, victims: Sequence[JsonObject]) -> None:
+        self.experiment.log.observe_preemption(preemptor, victims)
 
     def _observe(self, event: Event) -> None:
         stored = event.stored

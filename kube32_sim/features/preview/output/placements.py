@@ -69,10 +69,10 @@ def _format_summary(placements: Sequence[Placement]) -> str:
 
 
 def _format_message(placement: Placement) -> str:
-    """Return the MESSAGE column: why the pod has no node, or any ties, evictions and notes."""
-    if not placement.node:
+    """Return the MESSAGE column: why the pod has no node, and any ties, evictions and notes."""
+    if not placement.node and not placement.victims:
         return placement.message
-    notes = [placement.message.removesuffix(".")] if placement.message_gives_reason else []
+    notes = [placement.message.removesuffix(".")] if placement.message_gives_reason or not placement.node else []
     if placement.tied:
         others = [name for name in placement.tied if name != placement.node]
         notes.append(f"tied with {abbreviate_names(others)}, first by name")
@@ -139,8 +139,9 @@ def _format_reason(result: NodeResult, placement: Placement) -> str:
         reasons.append(f"first by name of {len(placement.tied)} tied" if chosen else "tied")
     if chosen and placement.note:
         reasons.append(placement.note)
-    if chosen and placement.victims:
-        reasons.append(f"fits after evicting {pluralize(len(placement.victims), 'pod')}")
+    evicted = sum(victim.is_direct for victim in placement.victims)
+    if chosen and evicted:
+        reasons.append(f"fits after evicting {pluralize(evicted, 'pod')}")
     return "; ".join(filter(None, reasons))
 
 

@@ -11,7 +11,7 @@ from kube32_sim.apimachinery.group_resources import NODES
 from kube32_sim.apimachinery.meta import get_controller_of, get_labels, get_namespaced_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import pluralize
-from kube32_sim.apis.core.pod.state import is_active, is_finished
+from kube32_sim.apis.core.pod.state import is_active, is_finished, is_ready
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.cluster_copy.change_log import (
     SchedulingRecord,
@@ -60,15 +60,24 @@ class PlacementReporter:
         log = self._log
         replacements = set(log.replacements.values())
         placements = list(map(self.describe_existing, self._iter_previously_pending()))
+        unlisted_victims: dict[Workload, list[Victim]] = {}
         for uid, record in log.created.items():
             has_failed = get_nested(record.latest.get_object(), "status.reason") is not None
             is_transient = record.is_deleted and uid not in log.preemptors and not has_failed
             if uid not in replacements and not record.is_outdated and not is_transient:
                 placements.append(self._describe(record.admitted, record.latest, record.workload))
+            elif uid in log.chains:
+                unlisted_victims.setdefault(record.workload, []).extend(self._iter_victims(record.latest, None))
+        placements += self._iter_other_preemptors()
         denied: set[str] = set()
         for uid, failure in log.failed_creates.items():
             if self._cluster.experiment.failed_pods[uid] < MAX_FAILED_PODS:
                 placements += self._iter_denied(uid, failure.message, denied)
+        # A rollout's temporary pods have no placement, so list their victims under the first pod of the workload.
+        for index, placement in enumerate(placements):
+            if victims := unlisted_victims.pop(placement.pod.workload, None):
+                indirect = (replace(victim, is_direct=False) for victim in victims)
+                placements[index] = replace(placement, victims=(*placement.victims, *indirect))
         stranded = [victim.pod for placement in placements for victim in placement.victims if not victim.node]
         self._cluster.warnings.add(Kind.VICTIM_STRANDED, stranded)
         return placements
@@ -87,6 +96,14 @@ class PlacementReporter:
                 if was_pending and pod.uid not in self._log.created and is_active(pod.get_object()):
                     yield pod
 
+    def _iter_other_preemptors(self) -> Iterator[Placement]:
+        """Yield a placement for each pending pod of another workload that the change enables to run by preemption."""
+        for pod in filter(None, map(self._store.get_by_uid, self._log.chains)):
+            is_listed = pod.uid in self._log.created or find_workload(self._store, pod.get_object()) in self._workloads
+            # A pod that did not run before the change either must not turn the answer into no.
+            if not is_listed and is_ready(pod.get_object()) and not pod.deleting:
+                yield self.describe_existing(pod)
+
     def _build_candidate(self, pod: JsonObject, workload: Workload) -> CandidatePod:
         manifest = self._workloads.get(workload)
         return CandidatePod(
@@ -101,9 +118,12 @@ class PlacementReporter:
         candidate = self._build_candidate(admitted, workload or find_workload(self._store, pod))
         node = pod["spec"].get("nodeName", "")
         record = self._log.decisions.get(latest.uid)
+        victims = tuple(self._iter_victims(latest, record))
         if not node:
             record = self._log.refusals.get(latest.uid) or self._evaluate_pending(pod, latest.key)
-            return Placement(candidate, "", None, record.message, (), (), record.node_results, omitted=record.omitted)
+            return Placement(
+                candidate, "", None, record.message, (), victims, record.node_results, omitted=record.omitted
+            )
         if self._store.get(NODES, node) is None:
             return Placement(candidate, "", None, f"spec.nodeName refers to unknown node {node}")
         if record is None:
@@ -116,13 +136,13 @@ class PlacementReporter:
                 message_gives_reason=True,
             )
 
-        victims = tuple(map(self._describe_victim, record.victims))
+        evicted = sum(victim.is_direct for victim in victims)
         message = f"Successfully assigned {latest.key} to {node}"
-        gives_reason = bool(victims) and self._log.is_upstream
+        gives_reason = bool(evicted) and self._log.is_upstream
         if gives_reason:
             message = record.message
-        elif victims:
-            message += f" after evicting {pluralize(len(victims), 'pod')}"
+        elif evicted:
+            message += f" after evicting {pluralize(evicted, 'pod')}"
         placement = Placement(
             candidate,
             node,
@@ -158,6 +178,15 @@ class PlacementReporter:
         return self._log.evaluate(
             info, Decision(None, message or "the pod's volumes or devices would not be provisioned")
         )
+
+    def _iter_victims(self, pod: StoredObject, record: SchedulingRecord | None) -> Iterator[Victim]:
+        """Yield the pods that were evicted for a pod, or for the replacements of its victims."""
+        log = self._log
+        # Two pods can need the room of one victim. It is in the chain of only one, but in the decisions of both.
+        chosen = {victim["metadata"]["uid"]: victim for victim in record.victims} if record else {}
+        for uid, victim in (chosen | log.chains.get(pod.uid, {})).items():
+            if uid in log.preemptors and uid in log.deleted:
+                yield replace(self._describe_victim(victim), is_direct=uid in chosen or log.preemptors[uid] == pod.key)
 
     def _describe_victim(self, victim: JsonObject) -> Victim:
         log = self._log

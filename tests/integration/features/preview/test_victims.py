@@ -1,0 +1,107 @@
+"""Test that a preview lists every pod that a change would evict."""
+
+from __future__ import annotations
+
+import random
+
+import pytest
+
+from kube32_sim.apimachinery.meta import get_namespaced_name
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.client import DEPLOYMENTS, PODS, PRIORITY_CLASSES
+from kube32_sim.cluster.engine import Engine
+from tests.integration.features.preview.exports import running, workload
+from tests.integration.features.preview.helpers import HOSTNAME, NODES, machine, named, preview, requesting, status_of
+from tests.support.endless_preemption import HIGH, build_affinity
+from tests.support.endless_preemption import URGENT as LOOPING_POD
+from tests.support.objects import named_pod
+from tests.support.seeds import choose_size, seeds
+
+both_profiles = pytest.mark.parametrize("profile", ["kestrel", "kubernetes"])
+
+PRIORITIES = (0, 5, 9)
+CLASSES = [named("scheduling.k8s.io/v1", "PriorityClass", f"p{value}", value=value) for value in PRIORITIES]
+
+
+def build_spec(cpu: str, priority: int, **fields) -> JsonObject:
+    return {"containers": requesting(cpu), "priority": priority, "priorityClassName": f"p{priority}", **fields}
+
+
+URGENT = named_pod("urgent", **build_spec("3", 9, nodeSelector={HOSTNAME: "a"}))
+CHAIN = [*NODES, *CLASSES, *running("middle", "a", **build_spec("3", 5)), *running("low", "b", **build_spec("2", 0))]
+
+
+@both_profiles
+def test_victim_of_a_replacement_is_listed_under_the_pod_that_started_the_chain(preview_files, profile):
+    (placement,) = status_of(preview_files(CHAIN, [URGENT], "--profile", profile))["placements"]
+    assert placement["victims"] == [
+        {"pod": "default/middle-0", "priority": 5, "node": "b"},
+        {"pod": "default/low-0", "priority": 0, "node": None, "phase": "Pending"},
+    ]
+
+
+@both_profiles
+def test_indirect_victim_that_moves_is_shown_with_its_node_instead_of_a_warning(preview_files, profile):
+    small = machine("c", amounts={"cpu": "2", "memory": "1Gi", "pods": "10"})
+    result = preview_files([small, *CHAIN], [URGENT], "--profile", profile, output="wide")
+    assert "evicts 2: default/middle-0 (to b), default/low-0 (to c)" in result.stdout
+    assert "fits after evicting 1 pod" in result.stdout
+    assert "would also be replaced" not in result.stderr
+
+
+@both_profiles
+def test_pending_pod_that_the_change_lets_preempt_is_listed_with_its_victim(preview_files, profile):
+    cache = named_pod("cache", **build_spec("3", 5, affinity=build_affinity("podAffinity", "db", HOSTNAME)))
+    existing = [machine("a"), *CLASSES, cache, *running("low", "a", **build_spec("2", 0))]
+    result = preview_files(existing, [workload("db", **build_spec("1", 9))], "--profile", profile)
+    _, placement = status_of(result)["placements"]
+    assert result.exit_code == 0
+    assert placement["pod"] == "cache"
+    assert placement["victims"] == [{"pod": "default/low-0", "priority": 0, "node": None, "phase": "Pending"}]
+
+
+def test_pod_that_preempts_in_vain_lists_its_victim_once(preview_files):
+    result = preview_files([machine("a"), HIGH, *running("batch", "a")], [LOOPING_POD], output="table")
+    assert result.exit_code == 1
+    assert "has to preempt them again; evicts 1: default/batch-0 (to a)" in result.stdout
+
+
+def test_victim_of_a_temporary_pod_of_a_rollout_is_listed(preview_simulator):
+    """The Deployment first scales up its old pods, and only those are too large to fit beside `low`."""
+    existing = [*CLASSES, named_pod("low", **build_spec("2", 0)), workload("web", **build_spec("3", 9))]
+    result = preview_simulator(existing, [workload("web", 2, **build_spec("100m", 9))])
+    assert "evicts 1: default/low (deleted)" in result.stdout
+
+
+def generate_workload(name: str, rng: random.Random, nodes: int) -> JsonObject:
+    spec = build_spec(rng.choice(("500m", "1", "1500m", "2", "3")), rng.choice(PRIORITIES))
+    if rng.random() < 0.3:
+        spec["nodeSelector"] = {HOSTNAME: f"linux-{rng.randrange(nodes)}"}
+    return workload(name, rng.randint(1, 3), **spec) if rng.random() < 0.6 else named_pod(name, **spec)
+
+
+async def list_running_pods(cluster: Engine) -> dict[str, str]:
+    """Return the `namespace/name` of each running pod, by UID."""
+    pods = (await cluster.client.list(PODS)).items
+    return {pod["metadata"]["uid"]: get_namespaced_name(pod) for pod in pods if pod["status"]["phase"] == "Running"}
+
+
+@both_profiles
+@pytest.mark.parametrize("seed", seeds(range(choose_size(10, long=200))))
+async def test_preview_lists_the_pods_that_a_random_history_evicts(profile: str, seed: int) -> None:
+    rng = random.Random(seed)
+    nodes = rng.randint(2, 4)
+    async with Engine(profile=profile, clock="virtual", nodes=f"linux={nodes}", seed=seed) as cluster:
+        for priority_class in CLASSES:
+            await cluster.client.create(PRIORITY_CLASSES, "", priority_class)
+        await cluster.advance("5s")
+        for step in range(8):
+            manifest = generate_workload(f"app{step}", rng, nodes)
+            before = await list_running_pods(cluster)
+            status = await preview(cluster, objects=[manifest])
+            await cluster.client.create(PODS if manifest["kind"] == "Pod" else DEPLOYMENTS, "default", manifest)
+            await cluster.advance("60s")
+            after = await list_running_pods(cluster)
+            evicted = {name for uid, name in before.items() if uid not in after}
+            listed = {victim["pod"] for item in status["placements"] for victim in item.get("victims", ())}
+            assert listed.intersection(before.values()) == evicted, (manifest, status.get("warnings"))
