@@ -60,6 +60,14 @@ def test_pending_pod_that_the_change_lets_preempt_is_listed_with_its_victim(prev
     assert placement["victims"] == [{"pod": "default/low-0", "priority": 0, "node": None, "phase": "Pending"}]
 
 
+def test_victim_of_a_pending_pod_that_still_does_not_run_gets_a_warning(passing_preview):
+    cache = named_pod("cache", **build_spec("3", 5, affinity=build_affinity("podAffinity", "db", HOSTNAME)))
+    cache["spec"]["containers"][0]["image"] = "Invalid"
+    existing = [machine("a"), *CLASSES, cache, *running("low", "a", **build_spec("2", 0))]
+    warnings = passing_preview(existing, [workload("db", **build_spec("1", 9))])
+    assert "preempted pods would get no new node: default/low-0" in warnings
+
+
 def test_pod_that_preempts_in_vain_lists_its_victim_once(preview_files):
     result = preview_files([machine("a"), HIGH, *running("batch", "a")], [LOOPING_POD], output="table")
     assert result.exit_code == 1
@@ -73,11 +81,18 @@ def test_victim_of_a_temporary_pod_of_a_rollout_is_listed(preview_simulator):
     assert "evicts 1: default/low (deleted)" in result.stdout
 
 
-def generate_workload(name: str, rng: random.Random, nodes: int) -> JsonObject:
-    spec = build_spec(rng.choice(("500m", "1", "1500m", "2", "3")), rng.choice(PRIORITIES))
-    if rng.random() < 0.3:
+def generate_workload(step: int, rng: random.Random, nodes: int) -> JsonObject:
+    """Generate a Deployment or a pod.
+
+    Chains of preemptions are rare by chance. So the first step starts pods of medium priority, the next two fill the
+    other nodes with pods of low priority, and most urgent pods cannot choose their node.
+    """
+    name = f"app{step}"
+    priority = (5, 0, 0)[step] if step < 3 else rng.choice((*PRIORITIES, 9, 9))
+    spec = build_spec(rng.choice(("1", "2", "2500m", "3", "3")), priority)
+    if priority == 9 and rng.random() < 0.8:
         spec["nodeSelector"] = {HOSTNAME: f"linux-{rng.randrange(nodes)}"}
-    return workload(name, rng.randint(1, 3), **spec) if rng.random() < 0.6 else named_pod(name, **spec)
+    return workload(name, rng.randint(1, 2), **spec) if rng.random() < 0.7 else named_pod(name, **spec)
 
 
 async def list_running_pods(cluster: Engine) -> dict[str, str]:
@@ -95,8 +110,8 @@ async def test_preview_lists_the_pods_that_a_random_history_evicts(profile: str,
         for priority_class in CLASSES:
             await cluster.client.create(PRIORITY_CLASSES, "", priority_class)
         await cluster.advance("5s")
-        for step in range(8):
-            manifest = generate_workload(f"app{step}", rng, nodes)
+        for step in range(6):
+            manifest = generate_workload(step, rng, nodes)
             before = await list_running_pods(cluster)
             status = await preview(cluster, objects=[manifest])
             await cluster.client.create(PODS if manifest["kind"] == "Pod" else DEPLOYMENTS, "default", manifest)
