@@ -188,8 +188,8 @@ class Preemption(NamedTuple):
     Attributes:
         preemptor: The `namespace/name` of the pod that needed the room.
         time: The Unix time of the eviction.
-        started: When the pod started on its first node, in RFC 3339. This is its age among victims, wherever it moves.
-        revision: Its last resourceVersion on that node, which orders pods that started in the same second.
+        started: When the pod got its first node, in RFC 3339. This is its age among victims, wherever it moves.
+        revision: Its last resourceVersion on that node, which orders pods that were bound in the same second.
     """
 
     preemptor: str

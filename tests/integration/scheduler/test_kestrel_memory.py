@@ -165,6 +165,17 @@ def test_victim_waits_for_a_board_on_which_its_charge_fits(open_cluster, run_cli
     assert list_running(cluster) == ["low"]
 
 
+def test_pod_that_waited_for_memory_keeps_its_age_in_a_preview(open_cluster, preview):
+    cluster = open_cluster("esp32=1", build_pod("first", "150"), build_pod("older"), build_pod("newer", "40"))
+    cluster.delete("pod/first")
+    cluster.advance("11s")
+    urgent = build_pod("urgent", "120", URGENT)
+    _, placement = preview(cluster, urgent)
+    assert [victim["pod"] for victim in placement["victims"]] == ["default/newer"]
+    start(cluster, urgent)
+    assert list_victims(cluster.events()) == ["newer"]
+
+
 def test_why_names_a_victim_without_a_request(open_cluster, run_cli):
     cluster = open_cluster("cardputer=1", build_pod("low"))
     cluster.create(build_pod("urgent", "60", URGENT))

@@ -183,9 +183,9 @@ def validate_new_pod(pod: JsonObject, translation: PodTranslation) -> tuple[Fiel
 
 
 def get_binding_sort_key(pod: JsonObject) -> tuple[str, int, str]:
-    """Return a sort key that orders bound pods by start time, then by their last write, and then by name.
+    """Return a sort key that orders bound pods by binding time, then by their last write, and then by name.
 
-    kube-scheduler compares `status.startTime`. Pods that have not started use their binding or creation time.
+    `status.startTime` and the creation time are only fallbacks, because a pod can wait on a board before it starts.
     Those times have whole seconds. Within one, the writes give the true order unless a pod has changed since its start.
     A pod that has been preempted keeps the key that it had on its first node.
     """
@@ -194,7 +194,7 @@ def get_binding_sort_key(pod: JsonObject) -> tuple[str, int, str]:
     status = pod.get("status") or {}
     conditions = status.get("conditions") or ()
     bound = (condition.get("lastTransitionTime") for condition in conditions if condition["type"] == "PodScheduled")
-    times = (status.get("startTime"), *bound, pod["metadata"].get("creationTimestamp"), NO_TIMESTAMP)
+    times = (*bound, status.get("startTime"), pod["metadata"].get("creationTimestamp"), NO_TIMESTAMP)
     return next(str(time) for time in times if time), get_revision(pod), format_namespaced_name(pod)
 
 
