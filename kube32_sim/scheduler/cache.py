@@ -16,10 +16,16 @@ from itertools import count
 from typing import Any, Protocol
 
 from kube32_sim.apimachinery.group_resources import NODES, PODS
-from kube32_sim.apimachinery.meta import find_condition, get_controller_of, get_namespaced_name
+from kube32_sim.apimachinery.meta import find_condition, get_controller_of, get_namespaced_name, get_nested
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
-from kube32_sim.apis.core.node_state import list_constant_resources, reports_free_resources
-from kube32_sim.apis.core.pod.state import SCHEDULER_NAMES, is_finished, is_pending_or_waiting, is_terminating
+from kube32_sim.apis.core.node_state import has_simulated_kubelet, list_constant_resources, reports_free_resources
+from kube32_sim.apis.core.pod.state import (
+    SCHEDULER_NAMES,
+    is_finished,
+    is_pending_or_waiting,
+    is_terminating,
+    list_container_statuses,
+)
 from kube32_sim.apis.sim.annotations import Preemption, get_preemption
 from kube32_sim.kestrel.bindings import Bindings, Pod
 from kube32_sim.kestrel.models import ZONE, Amounts, Node, PodSpec, Taint
@@ -73,6 +79,7 @@ class PodInfo:
         seq: Sequence number of the pod's first assignment to a node, or 0. Preemption prefers newer victims.
         assumed: The pod counts on `node`, but is not bound yet.
         is_preemptor: The pod is nominated, or has been bound since then and its kubelet has not tried it yet.
+        lacks_config: It waits for a ConfigMap or Secret. This is set only if the model counts charges.
     """
 
     key: str
@@ -93,11 +100,17 @@ class PodInfo:
     seq: int = 0
     assumed: bool = False
     is_preemptor: bool = False
+    lacks_config: bool = False
 
     @property
     def attempt_key(self) -> tuple[str, int | None]:
         """The (UID, generation) key under which retries are counted. A spec change starts a new count."""
         return self.uid, self.generation
+
+    @property
+    def progress(self) -> tuple[bool, ...]:
+        """The states that decide whether the pod holds memory on its board, or could take some."""
+        return self.unsettled, self.terminating, self.is_preemptor, self.lacks_config
 
     @property
     def is_requeued(self) -> bool:
@@ -117,6 +130,8 @@ class NodeInfo:
     Attributes:
         constant_indexes: The positions in `Amounts` of the resources from which even a board subtracts no pods.
         changed_pods: The reported usage of the pods that have changed or left since the report included them, by key.
+        is_simulated: The simulator runs its kubelet.
+        has_memory_annotation: It reports its free memory as kube32 0.1 does.
     """
 
     node: Node
@@ -124,6 +139,8 @@ class NodeInfo:
     reports_free_resources: bool = False
     constant_indexes: tuple[int, ...] = ()
     changed_pods: dict[str, Amounts] = field(default_factory=dict)
+    is_simulated: bool = False
+    has_memory_annotation: bool = False
 
     def accounts_for(self, pod: PodInfo) -> bool:
         """Return whether the pod's usage is already subtracted from the allocatable amounts that the node reported."""
@@ -194,6 +211,11 @@ def needs_scheduling(
 def get_scheduled_condition(pod: JsonObject) -> JsonObject:
     """Return the pod's PodScheduled condition, or an empty dict."""
     return find_condition(pod, "PodScheduled")
+
+
+def _lacks_config(status: JsonObject) -> bool:
+    reasons = (get_nested(item, "state.waiting.reason") for item in list_container_statuses(status))
+    return "CreateContainerConfigError" in reasons
 
 
 class SchedulerCache:
@@ -346,7 +368,14 @@ class SchedulerCache:
     def put_node(self, obj: JsonObject, revision: int) -> None:
         constant = (*self.model.constant_resources, *list_constant_resources(obj))
         indexes = tuple(index for index, name in enumerate(self.model.policy.fitted) if name in constant)
-        info = NodeInfo(self.model.read_node(obj), revision, reports_free_resources(obj), indexes)
+        info = NodeInfo(
+            self.model.read_node(obj),
+            revision,
+            reports_free_resources(obj),
+            indexes,
+            is_simulated=has_simulated_kubelet(obj),
+            has_memory_annotation=bool(list_constant_resources(obj)),
+        )
         old = self._nodes.get(info.node.name)
         if self.model.remembers_reported_pods and old is not None and info.is_edit_of(old):
             info = replace(info, revision=old.revision, changed_pods=old.changed_pods)
@@ -388,9 +417,8 @@ class SchedulerCache:
     def is_board(self, name: str) -> bool:
         return self._nodes[name].reports_free_resources
 
-    def awaits_report(self, name: str) -> bool:
-        """Return whether a board's latest report includes a pod that has changed or left since."""
-        return bool(self._nodes[name].changed_pods)
+    def get_node_info(self, name: str) -> NodeInfo:
+        return self._nodes[name]
 
     def get_topology_domains(self, label: str) -> dict[str | None, list[str]]:
         """Return sorted node names, grouped by the nodes' value of a label.
@@ -450,6 +478,7 @@ class SchedulerCache:
             str(status.get("startTime") or ""),
             get_controller_of(obj) is not None,
             get_preemption(obj) if self.model.requeues_victims else None,
+            lacks_config=self.model.counts_charges and _lacks_config(status),
         )
 
     def read_incoming_pod(self, obj: JsonObject) -> PodInfo:
@@ -470,6 +499,11 @@ class SchedulerCache:
             self.drop_pod(key)
             previous = None
         pod = self.read_pod(obj, revision, previous)
+        host = self._nodes.get(pod.node) if previous is None and self.model.remembers_reported_pods else None
+        if host is not None and host.is_simulated:
+            # A pod that already runs when it is loaded may have been edited since its board's report. A simulated board
+            # reports each start at once, so its report includes the pod all the same.
+            pod.revision = min(revision, host.revision)
         if previous is not None and previous.assumed and pod.pending:
             pod = replace(pod, node=previous.node, pending=False, assumed=True)
         if is_finished(obj):
@@ -548,7 +582,7 @@ class SchedulerCache:
 
     def _note_progress(self, old: PodInfo, new: PodInfo) -> None:
         """Mark a pod's board as changed if the pod has started or is stopping, which affects who gets memory there."""
-        if (old.unsettled, old.terminating, old.is_preemptor) != (new.unsettled, new.terminating, new.is_preemptor):
+        if old.progress != new.progress:
             self.table.mark_changed(new.node or new.nominated)
             self.position += 1
 

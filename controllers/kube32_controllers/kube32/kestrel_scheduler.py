@@ -15,14 +15,13 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from kube32_controllers.common.preemption import plan_nomination, plan_preemptions
-from kube32_controllers.common.scheduler import build_unschedulable_actions
+from kube32_controllers.common.scheduler import build_bind_actions, build_unschedulable_actions
 from kube32_controllers.kube32.scheduler import BoardScheduler
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, parse_time
 from kube32_sim.apimachinery.meta import get_controller_of, get_namespaced_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.node_state import has_simulated_kubelet
 from kube32_sim.apis.sim.annotations import PREEMPTED, Preemption, without_preemption
-from kube32_sim.client import NODES, PODS
+from kube32_sim.client import PODS
 from kube32_sim.client.runtime.controller import Action, Lister, ReconcileResult
 from kube32_sim.kestrel.models import PodSpec
 from kube32_sim.scheduler.cache import PodInfo
@@ -139,10 +138,18 @@ class KestrelScheduler(BoardScheduler):
             return {PREEMPTED: Preemption(get_namespaced_name(pod), parse_time(now), started, revision).format()}
 
         nominated = get_nested(pod, "status.nominatedNodeName")
-        abandoned = lister.get(NODES, "", nominated) if nominated and nominated != decision.nominated else None
-        if abandoned is not None and not has_simulated_kubelet(abandoned):
-            # The script may have freed less than the charges of the victims. If they return, their charges must not
-            # pass for memory that another eviction could free.
-            self.algorithm.board_memory.record_total(nominated)
+        if nominated in self.cache.table.nodes and nominated != decision.nominated:
+            # A script may have freed less than the charges of the victims. If they return, their charges must not pass
+            # for memory that another eviction could free.
+            self.algorithm.board_memory.distrust(nominated)
         evictions = plan_preemptions(pod, decision, lister, now=now, annotate=build_record)
+        if pod["metadata"]["uid"] in self.preemptions and self._frees_board_at_once(decision):
+            # Replacements with a `nodeName` bypass the scheduler, so the next ones would arrive before the next pass.
+            return *evictions, *build_bind_actions(pod, decision.nominated)
         return *plan_nomination(pod, decision, now), *evictions
+
+    def _frees_board_at_once(self, decision: Decision) -> bool:
+        """Return whether all victims have a controller, and are bound to a board on which they hold nothing yet."""
+        victims = [self.cache.pods[key] for key in decision.victims]
+        are_idle = all(victim.node and victim.unsettled and victim.has_controller for victim in victims)
+        return bool(victims) and are_idle and self.cache.is_board(decision.nominated)

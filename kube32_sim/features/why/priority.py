@@ -5,6 +5,9 @@ from collections.abc import Iterator
 from kube32_sim.apimachinery.meta import get_namespaced_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_names, pluralize
+from kube32_sim.apis.kube32.memory import compute_charge
+from kube32_sim.features.amounts import format_quantity
+from kube32_sim.scheduler.cache import PodInfo
 from kube32_sim.scheduler.interface import Decision, SchedulingAlgorithm
 
 
@@ -38,7 +41,20 @@ def describe_priority(algorithm: SchedulingAlgorithm, pod: JsonObject, *, may_na
         obstacle = "no pod on a node has a lower priority"
     else:
         obstacle = "it would fit on no node even if pods of a lower priority were evicted"
+        if algorithm.model.counts_charges:
+            obstacle += _describe_charge(algorithm, info, pod)
     yield f"the pod's priority of {priority} cannot make room by preemption: {obstacle}"
+
+
+def _describe_charge(algorithm: SchedulingAlgorithm, info: PodInfo, pod: JsonObject) -> str:
+    """Return a clause if a board lacks room for a pod, and would charge it more memory than it requests."""
+    spec = info.requirements.spec
+    charge = compute_charge(pod["spec"], overhead=None).memory
+    exceeds_request = charge > spec.request.amounts[algorithm.model.resources.index("memory")]
+    if not exceeds_request or not any(map(algorithm.cache.is_board, algorithm.list_shortages(spec))):
+        return ""
+    amount = format_quantity("memory", charge)
+    return f"; a preemption counts the {amount} that a board charges, based on the pod's memory limit or the default"
 
 
 def _list_victims(algorithm: SchedulingAlgorithm, decision: Decision, priority: int) -> list[str]:

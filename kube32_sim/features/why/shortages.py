@@ -1,10 +1,9 @@
 """Show what a pending pod needs beside what the nodes have free, as the scheduler counts both."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from typing import NamedTuple
 
 from kube32_sim.features.amounts import format_quantity
-from kube32_sim.kestrel.models import Node, PodSpec
 from kube32_sim.scheduler.interface import SchedulingAlgorithm
 
 
@@ -31,17 +30,15 @@ def describe_shortages(algorithm: SchedulingAlgorithm, pod_key: str) -> Iterator
             # Kestrel can check several amounts of one resource, such as the request and what a board charges.
             fitted = algorithm.model.policy.fitted
             indexes = [other for other, _, _ in spec.request.checks if fitted[other] == resource] or [index]
-            closest = min((_find_worst_shortage(spec, node, indexes) for node in nodes), key=_get_deficit)
+            by_node = (
+                [_Shortage(node.name, spec.request.amounts[other], node.free[other]) for other in indexes]
+                for node in nodes
+            )
+            closest = min((max(amounts, key=_get_deficit) for amounts in by_node), key=_get_deficit)
             yield (
                 f"not enough {resource}: the pod needs {format_quantity(resource, closest.needed)}, "
                 f"and node {closest.node} comes closest with {format_quantity(resource, max(closest.free, 0))} free"
             )
-
-
-def _find_worst_shortage(spec: PodSpec, node: Node, indexes: Iterable[int]) -> _Shortage:
-    return max(
-        (_Shortage(node.name, spec.request.amounts[index], node.free[index]) for index in indexes), key=_get_deficit
-    )
 
 
 def _get_deficit(shortage: _Shortage) -> int:

@@ -62,7 +62,15 @@ class KestrelAlgorithm(PolicyAlgorithm):
         if not pod.is_requeued and not pod.nominated:
             return self.board_memory.avoid_reserved_memory(spec)
         self.board_memory.refresh()
-        return _restrict_victim(spec) if pod.is_requeued else require_held_memory(spec, keep_filter=True)
+        if pod.is_requeued:
+            return _restrict_victim(spec)
+        return self._require_charge(spec, self.cache.table.nodes.get(pod.nominated))
+
+    def _require_charge(self, spec: PodSpec, nominated: Node | None) -> PodSpec:
+        # The filters make a preemptor wait until its board has confirmed what the victims freed. After that, they could
+        # block it forever, because they also count the requests of pods that cannot start.
+        keep_filter = nominated is None or bool(self.cache.get_node_info(nominated.name).changed_pods)
+        return require_held_memory(spec, keep_filter=keep_filter)
 
     def select_node_for_victim(self, spec: PodSpec) -> tuple[int, Node] | None:
         """Return the score and the node that a pod would get if it were a waiting victim, or None if none fits."""
@@ -75,11 +83,9 @@ class KestrelAlgorithm(PolicyAlgorithm):
             spec = require_held_pins(spec, keep_filter=True)
         if nominated is not None or self._may_preempt(spec):
             self.board_memory.refresh()
-            # The filters make a preemptor wait until its board has confirmed what the victims freed. After that, they
-            # could block it forever, because they also count the requests of pods that cannot start.
-            keep_filter = nominated is None or self.cache.awaits_report(nominated.name)
-            decision = super()._compute_decision(require_held_memory(spec, keep_filter=keep_filter), nominated)
-            if decision.node or decision.nominated:
+            decision = super()._compute_decision(self._require_charge(spec, nominated), nominated)
+            # A pod goes by its requests only once it has given up its nomination.
+            if decision.node or decision.nominated or nominated is not None:
                 return decision
             spec = replace(spec, preempts=False)
         return super()._compute_decision(self.board_memory.avoid_reserved_memory(spec), None)

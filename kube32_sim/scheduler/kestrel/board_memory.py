@@ -2,7 +2,7 @@
 
 The cache subtracts the charge of every assigned pod. `BoardMemory` corrects the resulting `HeldAmounts` in two cases:
 
-- A pod that waits on a board takes nothing while it is too large to start there.
+- A pod that waits on a board takes nothing while it is too large to start there, or lacks a ConfigMap or Secret.
 - A board that a script runs may charge less than kube32 does. Its victims would free less than expected, and more
   and more pods would be evicted. So a board goes by requests if its report contradicts the charges.
 """
@@ -14,9 +14,11 @@ from math import inf
 
 from kube32_sim.kestrel.bindings import Pod
 from kube32_sim.kestrel.models import Node, NodeRule, PodSpec
-from kube32_sim.scheduler.cache import SchedulerCache
+from kube32_sim.scheduler.cache import PodInfo, SchedulerCache
 from kube32_sim.scheduler.kestrel.translation.held_resources import HELD_INDEX, MEMORY_INDEX, PSRAM_INDEX, UNLIMITED
 from kube32_sim.scheduler.kubernetes.constraints import parse_node_term
+
+REASON_RESERVED = "node(s) had memory reserved for a preempting pod"
 
 
 class BoardMemory:
@@ -25,32 +27,32 @@ class BoardMemory:
     def __init__(self, cache: SchedulerCache) -> None:
         self._cache = cache
         self._position = 0
-        self._overcommitted: set[str] = set()  # the boards on which not all pods can run
-        self._totals: dict[str, int] = {}  # bytes by board, from `record_total`
+        self._with_blocked_pods: set[str] = set()  # the boards on which some pod cannot start
+        self._charging_less: set[str] = set()
 
     def refresh(self) -> None:
         """Count the boards that have changed since the last call."""
         table = self._cache.table
         changed = table.list_changed_since(self._position)
-        for name in table.nodes.keys() | self._overcommitted if changed is None else changed:
-            self._overcommitted.discard(name)
+        for name in table.nodes.keys() | self._with_blocked_pods if changed is None else changed:
+            self._with_blocked_pods.discard(name)
             if node := table.nodes.get(name):
                 self._count(node)
             else:
-                self._totals.pop(name, None)
+                self._charging_less.discard(name)
         self._position = table.position
 
     def expect_evictions(self, priority: int) -> None:
         """Also count the waiting pods that could start once the pods below a priority have left, until `refresh`."""
         self.refresh()
-        for name in self._overcommitted:
+        for name in self._with_blocked_pods:
             if self._cache.bindings.list_pods_in_victim_order(name)[0].spec.priority < priority:
                 self._count(self._cache.table.nodes[name], evicts_below=priority)
 
-    def record_total(self, name: str) -> None:
-        """Record that a board has no more memory for pods than its report and their charges add up to now."""
-        if node := self._cache.table.nodes.get(name):
-            self._totals[name] = node.capacity[_get_charge_index(node)]
+    def distrust(self, name: str) -> None:
+        """Go by requests on a board from now on, unless the simulator runs its kubelet."""
+        self._charging_less.add(name)
+        self._cache.table.mark_changed(name)
 
     def avoid_reserved_memory(self, spec: PodSpec) -> PodSpec:
         """Return a spec that avoids the boards on which the pod's charge would take memory from a preemptor."""
@@ -63,7 +65,7 @@ class BoardMemory:
         if not full:
             return spec
         term = parse_node_term({"matchFields": [{"key": "metadata.name", "operator": "NotIn", "values": full}]})
-        rules = (*spec.request.node_rules, NodeRule((term,), "Insufficient memory"))
+        rules = (*spec.request.node_rules, NodeRule((term,), REASON_RESERVED))
         return replace(spec, request=spec.request._replace(node_rules=rules))
 
     def _count(self, node: Node, evicts_below: float = -inf) -> None:
@@ -72,16 +74,16 @@ class BoardMemory:
         total = node.capacity[index]  # the report, plus the charges of the pods that it includes
         if total >= UNLIMITED:
             return
-        pods = self._cache.bindings.get_pods_on_node(node.name)
+        is_simulated = self._cache.get_node_info(node.name).is_simulated
+        if is_simulated:
+            total += -total % 1024  # The board has a whole number of Ki, and rounds its report down.
         free = list(node.free)
-        free[index] = total - sum(pod.spec.request.amounts[index] for pod in pods.values())
-        running = 0
-        if free[index] < 0 and pods:
-            self._overcommitted.add(node.name)
-            running, blocked = self._sum_running_and_blocked(node, evicts_below)
-            free[index] += blocked
-        capacity = min(node.capacity[HELD_INDEX.memory_capacity], self._totals.get(node.name, UNLIMITED))
-        if running <= total <= capacity:
+        if is_simulated or self._confirm_charges(node):
+            pods = self._cache.bindings.get_pods_on_node(node.name).values()
+            free[index] = total - sum(pod.spec.request.amounts[index] for pod in pods)
+            if blocked := self._sum_blocked(node, total, evicts_below):
+                self._with_blocked_pods.add(node.name)
+                free[index] += blocked
             requested = node.capacity[MEMORY_INDEX] - node.free[MEMORY_INDEX]
             free[HELD_INDEX.requested_memory] = total - requested
             if node.capacity[HELD_INDEX.requested_psram] >= UNLIMITED:
@@ -94,24 +96,42 @@ class BoardMemory:
             node.free = tuple(free)
             self._cache.table.mark_changed(node.name)
 
-    def _sum_running_and_blocked(self, node: Node, evicts_below: float) -> tuple[int, int]:
-        """Return the charges of a board's running pods, and of the pods that will stay there but cannot start."""
+    def _confirm_charges(self, node: Node) -> bool:
+        """Return whether the report of a script or a real board agrees with the charges. Remember a contradiction."""
+        info = self._cache.get_node_info(node.name)
         index = _get_charge_index(node)
-        room = node.capacity[index]
-        running = 0
+        total = node.capacity[index]
+        pods = self._list_charges(node)
+        if total > node.capacity[HELD_INDEX.memory_capacity]:
+            # While a pod starts or stops, even a board that deducts every charge can seem to have too much memory.
+            if not info.changed_pods and not any(pod.unsettled or pod.terminating for pod, _ in pods):
+                self._charging_less.add(node.name)
+            return False
+        running = sum(charge for pod, charge in pods if not pod.unsettled)
+        # A report that includes none of the running pods says nothing about their charges.
+        is_informative = not running or total > info.node.free[index] or info.has_memory_annotation
+        return is_informative and running <= total and node.name not in self._charging_less
+
+    def _sum_blocked(self, node: Node, total: int, evicts_below: float) -> int:
+        """Return the charges of the pods that will stay on a board with `total` bytes, but cannot start there."""
+        room = total
         waiting = []
-        for key, pod in self._cache.bindings.get_pods_on_node(node.name).items():
-            info = self._cache.pods.get(key)
-            if info is None or info.is_preemptor:
-                continue  # A hypothetical pod or a preemptor does not run yet, but must keep its memory.
-            charge = pod.spec.request.amounts[index]
-            stays = pod.spec.priority >= evicts_below and not info.terminating
-            if not info.unsettled:
-                running += charge
-                room -= charge if stays else 0
-            elif stays:
-                waiting.append(charge)
-        return running, sum(charge for charge in waiting if charge > room)
+        for pod, charge in self._list_charges(node):
+            # A preemptor may not fit yet, but must keep its memory.
+            if pod.is_preemptor or pod.terminating or pod.requirements.spec.priority < evicts_below:
+                continue
+            if pod.unsettled:
+                waiting.append((pod, charge))
+            else:
+                room -= charge
+        return sum(charge for pod, charge in waiting if charge > room or pod.lacks_config)
+
+    def _list_charges(self, node: Node) -> list[tuple[PodInfo, int]]:
+        """Return a board's pods, except hypothetical ones, with their charges."""
+        index = _get_charge_index(node)
+        stored = self._cache.pods
+        pods = self._cache.bindings.get_pods_on_node(node.name)
+        return [(stored[key], pod.spec.request.amounts[index]) for key, pod in pods.items() if key in stored]
 
 
 def frees_more_than_requested(pod: Pod) -> bool:
@@ -119,7 +139,7 @@ def frees_more_than_requested(pod: Pod) -> bool:
     assert pod.node is not None
     index = _get_charge_index(pod.node)
     amounts = pod.spec.request.amounts
-    counts_charges = pod.node.free[index] <= pod.node.capacity[index] < UNLIMITED
+    counts_charges = pod.node.free[index] <= pod.node.capacity[HELD_INDEX.memory_capacity] < UNLIMITED
     return counts_charges and (amounts[index] != amounts[MEMORY_INDEX] or amounts[PSRAM_INDEX] > 0)
 
 

@@ -101,7 +101,7 @@ def test_urgent_pod_runs_after_the_fewest_evictions(open_cluster, preview, board
     assert list(map(get_workload, list_victims(cluster.events()))) == victims
 
 
-def test_no_pod_is_evicted_for_a_limit_that_would_still_not_fit(open_cluster, preview):
+def test_no_pod_is_evicted_for_a_limit_that_would_still_not_fit(open_cluster, preview, run_cli):
     cluster = open_cluster("esp32=1", build_pod("low", "80"), build_pod("peer", "100", URGENT))
     urgent = build_pod("urgent", "60/120", URGENT)
     exit_code, placement = preview(cluster, urgent)
@@ -109,6 +109,8 @@ def test_no_pod_is_evicted_for_a_limit_that_would_still_not_fit(open_cluster, pr
     assert not placement.get("victims")
     start(cluster, urgent)
     assert list_running(cluster) == ["low", "peer"]
+    explanation = " ".join(run_cli("why", "--server", cluster.url, "pod/urgent").stdout.split())
+    assert "a preemption counts the 120Ki that a board charges" in explanation
     assert list_victims(cluster.events()) == []
 
 
@@ -125,6 +127,35 @@ def test_replacements_without_a_request_cause_no_further_evictions(open_cluster)
     cluster.advance("3m")
     assert list_running(cluster) == ["a", "b", "urgent"]
     assert list(map(get_workload, list_victims(cluster.events()))) == ["c", "waiting", "waiting", "waiting"]
+
+
+@pytest.mark.parametrize("stop_latency", [0.5, 3])
+@pytest.mark.parametrize(("replicas", "memory"), [(3, "8/150"), (5, "40")])
+def test_replacements_with_a_node_name_cannot_keep_the_preemptor_out(open_cluster, replicas, memory, stop_latency):
+    pinned = replicate(build_pod("pinned", nodeName="esp32-0"), replicas)
+    cluster = open_cluster("esp32=1", pinned, build_pod("urgent", memory, URGENT), pod_stop_latency=stop_latency)
+    assert "urgent" in list_running(cluster)
+
+
+def test_pod_that_waits_for_a_config_map_takes_no_memory(open_cluster):
+    peer = build_pod("peer", "8/100", URGENT)
+    peer["spec"]["containers"][0]["envFrom"] = [{"configMapRef": {"name": "missing"}}]
+    cluster = open_cluster("esp32=1", peer, build_pod("low", "80"), build_pod("urgent", "60", URGENT))
+    assert list_running(cluster) == ["low", "urgent"]
+
+
+def test_rounded_report_hides_no_memory(open_cluster):
+    running = build_pod("peer", "100", URGENT), build_pod("low", "48.5")
+    cluster = open_cluster("esp32=1", *running, build_pod("urgent", "60/100", URGENT))
+    assert list_running(cluster) == ["peer", "urgent"]
+
+
+@pytest.mark.parametrize("memory", ["8", "4/40"])
+def test_preview_counts_a_pod_once_if_it_was_edited_since_the_report(open_cluster, preview, memory):
+    cluster = open_cluster("esp32=1", *(build_pod(name, "66") for name in "abc"))
+    cluster.patch("pod/a", {"metadata": {"labels": {"bay": "north"}}})
+    _, placement = preview(cluster, build_pod("urgent", memory, URGENT))
+    assert [victim["pod"] for victim in placement["victims"]] == ["default/c"]
 
 
 def test_memory_stays_reserved_until_the_preemptor_has_started(open_cluster):

@@ -13,7 +13,7 @@ from kube32_sim.apimachinery.meta import get_name, get_revision
 from kube32_sim.apimachinery.quantity import QuantityError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_names, format_noun_and_names
-from kube32_sim.apis.core.node_state import list_constant_resources, reports_free_resources
+from kube32_sim.apis.core.node_state import has_simulated_kubelet, list_constant_resources, reports_free_resources
 from kube32_sim.apis.core.pod.state import is_finished
 from kube32_sim.features.preview.results import CandidatePod, Placement, PreviewError
 from kube32_sim.features.preview.scheduling.boards import is_running
@@ -116,7 +116,8 @@ def load_kestrel(state: ClusterState, candidates: Sequence[CandidatePod], transl
                 reason = UNCOUNTABLE_REASON.format(f"{format_namespaced_name(pod.obj)}: {problem.field}")
                 nodes[host.name] = replace(host, unschedulable_reason=host.unschedulable_reason or reason)
     for node in nodes.values():
-        algorithm.cache.set_node(NodeInfo(node))
+        is_simulated = node.name in boards and has_simulated_kubelet(boards[node.name])
+        algorithm.cache.set_node(NodeInfo(node, is_simulated=is_simulated))
     existing = list(_assume_bound_pods(algorithm.cache, bound, state.nodes))
     rules = KubeletRules(loads_modules=state.is_strict, firmware=state.firmware)
     return DryRunScheduler(algorithm, warnings, lambda: existing, boards, rules=rules)
@@ -129,7 +130,9 @@ def _credit_reported_pods(
     usages: dict[str, list[Amounts]] = {}
     for pod in bound:
         name = pod.obj["spec"]["nodeName"]
-        if name in boards and is_running(pod.obj) and get_revision(pod.obj) <= get_revision(boards[name]):
+        if name not in boards or not is_running(pod.obj):
+            continue
+        if has_simulated_kubelet(boards[name]) or get_revision(pod.obj) <= get_revision(boards[name]):
             usages.setdefault(name, []).append(pod.translation.usage)
     for name, usage in usages.items():
         constant = list_constant_resources(boards[name])
