@@ -102,7 +102,7 @@ async def list_running_pods(cluster: Engine) -> dict[str, str]:
 
 
 @both_profiles
-@pytest.mark.parametrize("seed", seeds(range(choose_size(10, long=200))))
+@pytest.mark.parametrize("seed", seeds(choose_size(range(8, 18), long=range(200))))  # 9 has a chain.
 async def test_preview_lists_the_pods_that_a_random_history_evicts(profile: str, seed: int) -> None:
     rng = random.Random(seed)
     nodes = rng.randint(2, 4)
