@@ -207,6 +207,13 @@ def test_pod_that_waited_for_memory_keeps_its_age_in_a_preview(open_cluster, pre
     assert list_victims(cluster.events()) == ["newer"]
 
 
+def test_drained_pod_preempts_instead_of_moving_to_a_board_that_lacks_its_charge(open_cluster, run_cli):
+    urgent = replicate(build_pod("urgent", "8/120", URGENT, image=MODULE), 1)
+    cluster = open_cluster("esp32=2", urgent, build_pod("low", "8/120", nodeSelector={HOSTNAME: "esp32-1"}))
+    result = run_cli("preview", "--server", cluster.url, "--drain", "esp32-0")
+    assert "preempted pods would get no new node: default/low" in result.stderr
+
+
 def test_why_names_a_victim_without_a_request(open_cluster, run_cli):
     cluster = open_cluster("cardputer=1", build_pod("low"))
     cluster.create(build_pod("urgent", "60", URGENT))
