@@ -64,5 +64,5 @@ class CrashMonitor:
         description, error = self._first_crash
         raise BackgroundTaskError(
             f"{description} crashed with {type(error).__name__}: {error}; "
-            "this is a bug in kube32-sim, and the results of this simulation cannot be trusted"
+            "this is a bug in kube32-sim, and the results of this simulation cannot be trusted; please report it"
         ) from error

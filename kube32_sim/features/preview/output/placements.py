@@ -82,7 +82,9 @@ def _format_message(placement: Placement) -> str:
             for victim in placement.victims
         ]
         notes.append(f"evicts {len(victims)}: {abbreviate_names(victims)}")
-    return "; ".join(filter(None, [*notes, placement.note]))
+    if placement.node:  # Otherwise, the message has already said what the note does.
+        notes.append(placement.note)
+    return "; ".join(filter(None, notes))
 
 
 def abbreviate_names(names: Sequence[str]) -> str:
