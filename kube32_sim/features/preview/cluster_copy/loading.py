@@ -28,6 +28,7 @@ from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.tasks import yield_to_loop
 from kube32_sim.apis import conversion
+from kube32_sim.apis.autoscaling.validation import validate_metrics
 from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.apis.core.pod.state import is_active, is_finished, is_terminating, list_container_statuses
 from kube32_sim.apis.core.quota_usage import find_group_resource
@@ -226,10 +227,12 @@ class StateLoader:
         if kind in WORKLOAD_KINDS and not get_nested(obj, "spec.template.spec.containers"):
             # Skip a handwritten workload without containers, whose controller could not create any pod.
             return
-        # A handwritten Deployment may lack the selector that its controller needs to build a ReplicaSet.
-        if kind == "Deployment" and self._upstream and "selector" not in obj["spec"]:
-            selector = {"matchLabels": get_nested(obj, "spec.template.metadata.labels") or {}}
-            obj = {**obj, "spec": {**obj["spec"], "selector": selector}}
+        if self._upstream and (field := _find_missing_field(kind, obj)):
+            problem = f"{kind}/{get_name(obj)}: {field} is required"
+            self._result.warnings.add(
+                Kind.INVALID_OBJECT, get_name(obj), problem=problem, consequence="the object is ignored"
+            )
+            return
         # The API server generates a selector for every Job, so only a handwritten one lacks it. Add an equivalent.
         if kind == "Job" and "selector" not in obj["spec"]:
             selector = {"matchLabels": {"job-name": get_name(obj)}}
@@ -525,6 +528,16 @@ def _iter_planned_workloads(manifests: Iterable[Manifest]) -> Iterator[tuple[Wor
                 obj = decode_existing(manifest, RESOURCE_TYPES[kind])
                 type_meta = {"apiVersion": RESOURCE_TYPES[kind].api_version, "kind": kind}
                 yield (kind, manifest.namespace, manifest.name), {**obj, **type_meta}
+
+
+def _find_missing_field(kind: str, obj: JsonObject) -> str | None:
+    """Return a field that a handwritten object lacks, and without which its controller would crash."""
+    if kind in ("DaemonSet", "Deployment", "ReplicaSet", "StatefulSet") and "selector" not in obj["spec"]:
+        return "spec.selector"
+    if kind != "HorizontalPodAutoscaler":
+        return None
+    errors = validate_metrics(obj.get("spec") or {}, min_replicas=None, path="spec.metrics")
+    return next((error.field for error in errors if error.reason == "FieldValueRequired"), None)
 
 
 def _is_frozen(pod: JsonObject) -> bool:

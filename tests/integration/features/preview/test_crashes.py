@@ -9,7 +9,7 @@ from kube32_controllers.kube32.scheduler import BoardScheduler
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.cluster.engine import Engine
 from kube32_sim.cluster.preview import PreviewControlPlane
-from tests.integration.features.preview.helpers import PREVIEWS
+from tests.integration.features.preview.helpers import PREVIEWS, named
 from tests.support.objects import node, sized_deployment, sized_pod, with_kind
 
 
@@ -51,11 +51,24 @@ async def test_api_returns_the_crash_and_the_server_stays_healthy(planted_crash)
         assert not cluster.clock.crashes.has_crashed
 
 
-@pytest.mark.parametrize("labels", [{"app": "old"}, {}])
-def test_handwritten_deployment_without_a_selector_is_not_a_crash(labels, preview_files):
-    existing = sized_deployment("old", 1)
-    del existing["spec"]["selector"]
-    existing["spec"]["template"]["metadata"]["labels"] = labels
-    worker = with_kind("Node", node("a", allocatable={"memory": "1Gi", "pods": "10"}))
-    result = preview_files([worker, existing], [sized_pod("new")], "--profile", "kubernetes")
-    assert result.exit_code == 0
+WORKER = with_kind("Node", node("a", allocatable={"memory": "1Gi", "pods": "10"}))
+
+
+@pytest.mark.parametrize("kind", ["DaemonSet", "Deployment", "ReplicaSet", "StatefulSet"])
+def test_handwritten_workload_without_a_selector_is_ignored_with_a_warning(kind, passing_preview):
+    existing = {**sized_deployment("old", 1), "kind": kind}
+    existing["spec"] = {"template": existing["spec"]["template"]}
+    warnings = passing_preview([WORKER, existing], [sized_pod("new")], "--profile", "kubernetes")
+    assert f"{kind}/old: spec.selector is required; the object is ignored" in warnings
+
+
+def test_handwritten_autoscaler_with_an_incomplete_metric_is_ignored_with_a_warning(passing_preview):
+    target = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "old"}
+    spec = {"scaleTargetRef": target, "maxReplicas": 3, "metrics": [{"type": "Resource"}]}
+    existing = [
+        WORKER,
+        sized_deployment("old", 1),
+        named("autoscaling/v2", "HorizontalPodAutoscaler", "old", spec=spec),
+    ]
+    warnings = passing_preview(existing, [sized_pod("new")], "--profile", "kubernetes")
+    assert "HorizontalPodAutoscaler/old: spec.metrics[0].resource is required; the object is ignored" in warnings
