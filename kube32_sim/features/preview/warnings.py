@@ -345,7 +345,7 @@ class Kind(Enum):
     VICTIM_ORDER = Definition(
         Severity.UNCERTAIN,
         "the choice of victims",
-        "Kestrel may evict {objects} instead of a victim that has the same priority and started in the same second",
+        "Kestrel may evict {objects} instead of a victim that has the same priority and was bound in the same second",
     )
     PREEMPTION_OVERLAP = Definition(
         Severity.UNCERTAIN,
