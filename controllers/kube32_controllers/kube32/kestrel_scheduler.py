@@ -101,6 +101,9 @@ class KestrelScheduler(BoardScheduler):
         return info is not None and info.attempt_key not in self._attempt_counts
 
     def sweep(self, lister: Lister, now: float) -> Iterator[str | None]:
+        if len(self.cache.priorities) > 1:
+            # A report that contradicts the charges may be gone by the time that the next urgent pod arrives.
+            self.algorithm.board_memory.refresh()
         self._pass_began_with_victims = bool(self._list_unplaced_victims(now))
         if not self._pass_began_with_victims:
             self._held_until.clear()

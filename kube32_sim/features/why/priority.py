@@ -47,11 +47,12 @@ def describe_priority(algorithm: SchedulingAlgorithm, pod: JsonObject, *, may_na
 
 
 def _describe_charge(algorithm: SchedulingAlgorithm, info: PodInfo, pod: JsonObject) -> str:
-    """Return a clause if a board lacks room for a pod, and would charge it more memory than it requests."""
+    """Return a clause if a board lacks memory for a pod, and would charge it more memory than it requests."""
     spec = info.requirements.spec
     charge = compute_charge(pod["spec"], overhead=None).memory
     exceeds_request = charge > spec.request.amounts[algorithm.model.resources.index("memory")]
-    if not exceeds_request or not any(map(algorithm.cache.is_board, algorithm.list_shortages(spec))):
+    full = (name for name, resources in algorithm.list_shortages(spec).items() if "memory" in resources)
+    if not exceeds_request or not any(map(algorithm.cache.is_board, full)):
         return ""
     amount = format_quantity("memory", charge)
     return f"; a preemption counts the {amount} that a board charges, based on the pod's memory limit or the default"

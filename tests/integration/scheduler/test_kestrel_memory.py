@@ -214,6 +214,13 @@ def test_drained_pod_preempts_instead_of_moving_to_a_board_that_lacks_its_charge
     assert "preempted pods would get no new node: default/low" in result.stderr
 
 
+def test_why_does_not_blame_the_charge_for_another_shortage(open_cluster, run_cli):
+    cluster = open_cluster("esp32=1", build_pod("low", "8"), build_pod("urgent", "", URGENT, psram=8))
+    explanation = " ".join(run_cli("why", "--server", cluster.url, "pod/urgent").stdout.split())
+    assert "it would fit on no node even if" in explanation
+    assert "a board charges" not in explanation
+
+
 def test_why_names_a_victim_without_a_request(open_cluster, run_cli):
     cluster = open_cluster("cardputer=1", build_pod("low"))
     cluster.create(build_pod("urgent", "60", URGENT))

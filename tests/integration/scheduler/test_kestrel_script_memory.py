@@ -114,10 +114,10 @@ def test_eviction_that_freed_nothing_is_not_repeated(cluster):
 
 def test_board_that_has_charged_less_once_goes_by_requests_from_then_on(cluster):
     script = Script(cluster, deduct_request)
-    script.run(build_pod("a", "100"), build_pod("b", "100"), build_pod("first", "", URGENT))
+    script.run(replicate(build_pod("low", "100"), 2), build_pod("first", "", URGENT))
     cluster.delete("pod/first", grace_period=0)
     script.run(build_pod("small", "1"), build_pod("second", "", URGENT))
-    assert list_victims(cluster.events()) == ["b"]
+    assert len(list_victims(cluster.events())) == 1
 
 
 def test_board_that_reports_none_of_its_pods_goes_by_requests(cluster):
