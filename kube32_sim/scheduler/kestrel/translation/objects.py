@@ -185,7 +185,8 @@ def validate_new_pod(pod: JsonObject, translation: PodTranslation) -> tuple[Fiel
 def get_binding_sort_key(pod: JsonObject) -> tuple[str, int, str]:
     """Return a sort key that orders bound pods by binding time, then by their last write, and then by name.
 
-    `status.startTime` and the creation time are only fallbacks, because a pod can wait on a board before it starts.
+    A pod can wait on a board before it starts, so the earlier of its PodScheduled condition and its start counts.
+    A pod with neither uses its creation time.
     Those times have whole seconds. Within one, the writes give the true order unless a pod has changed since its start.
     A pod that has been preempted keeps the key that it had on its first node.
     """
@@ -194,8 +195,9 @@ def get_binding_sort_key(pod: JsonObject) -> tuple[str, int, str]:
     status = pod.get("status") or {}
     conditions = status.get("conditions") or ()
     bound = (condition.get("lastTransitionTime") for condition in conditions if condition["type"] == "PodScheduled")
-    times = (*bound, status.get("startTime"), pod["metadata"].get("creationTimestamp"), NO_TIMESTAMP)
-    return next(str(time) for time in times if time), get_revision(pod), format_namespaced_name(pod)
+    times = (str(time) for time in (*bound, status.get("startTime")) if time)
+    created = str(pod["metadata"].get("creationTimestamp") or NO_TIMESTAMP)
+    return min(times, default=created), get_revision(pod), format_namespaced_name(pod)
 
 
 def _translate_request(
