@@ -23,7 +23,6 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.annotations import PREEMPTED, Preemption, without_preemption
 from kube32_sim.client import PODS
 from kube32_sim.client.runtime.controller import Action, Lister, ReconcileResult
-from kube32_sim.kestrel.models import PodSpec
 from kube32_sim.scheduler.cache import PodInfo
 from kube32_sim.scheduler.interface import Decision, SchedulingAlgorithm
 
@@ -59,12 +58,13 @@ class KestrelScheduler(BoardScheduler):
         if decision.victims:
             self._chosen_victims[get_namespaced_name(pod)] = decision.victims
         elif decision.node and (victims := self._list_unplaced_victims(parse_time(now))):
-            return self._schedule_after(victims, decision.spec or info.requirements.spec)
+            return self._schedule_after(victims, info, decision)
         return decision
 
-    def _schedule_after(self, victims: list[PodInfo], spec: PodSpec) -> Decision:
+    def _schedule_after(self, victims: list[PodInfo], info: PodInfo, decision: Decision) -> Decision:
         """Of the nodes that fit a pod now, select the one that will be best once the victims have moved."""
         cache = self.cache
+        spec = decision.spec or info.requirements.spec
         rejected = self.algorithm.run_filters(spec, cache.table.nodes.values())
         with cache.transaction():
             for victim in victims:
