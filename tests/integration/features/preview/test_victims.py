@@ -50,12 +50,20 @@ def test_indirect_victim_that_moves_is_shown_with_its_node_instead_of_a_warning(
 
 
 @both_profiles
-def test_pending_pod_that_the_change_lets_preempt_is_listed_with_its_victim(preview_files, profile):
+def test_victim_of_a_pending_pod_that_the_change_lets_preempt_is_listed_under_the_new_pod(preview_files, profile):
     cache = named_pod("cache", **build_spec("3", 5, affinity=build_affinity("podAffinity", "db", HOSTNAME)))
     existing = [machine("a"), *CLASSES, cache, *running("low", "a", **build_spec("2", 0))]
     result = preview_files(existing, [workload("db", **build_spec("1", 9))], "--profile", profile)
-    _, placement = status_of(result)["placements"]
+    (placement,) = status_of(result)["placements"]
     assert result.exit_code == 0
+    assert placement["pod"] == "db-0"
+    assert placement["victims"] == [{"pod": "default/low-0", "priority": 0, "node": None, "phase": "Pending"}]
+
+
+def test_pending_pod_that_preempts_gets_its_own_row_if_the_change_adds_no_pod(preview_files):
+    full = [*running("db", "a", **build_spec("2", 9)), *running("low", "a", **build_spec("2", 0))]
+    existing = [machine("a"), *CLASSES, *full, named_pod("cache", **build_spec("3", 5))]
+    (placement,) = status_of(preview_files(existing, [workload("db", 0, **build_spec("2", 9))]))["placements"]
     assert placement["pod"] == "cache"
     assert placement["victims"] == [{"pod": "default/low-0", "priority": 0, "node": None, "phase": "Pending"}]
 

@@ -68,7 +68,7 @@ class PlacementReporter:
                 placements.append(self._describe(record.admitted, record.latest, record.workload))
             elif uid in log.chains:
                 unlisted_victims.setdefault(record.workload, []).extend(self._iter_victims(record.latest, None))
-        placements += self._iter_other_preemptors()
+        placements = self._with_victims_of_pending_pods(placements)
         denied: set[str] = set()
         for uid, failure in log.failed_creates.items():
             if self._cluster.experiment.failed_pods[uid] < MAX_FAILED_PODS:
@@ -96,13 +96,19 @@ class PlacementReporter:
                 if was_pending and pod.uid not in self._log.created and is_active(pod.get_object()):
                     yield pod
 
-    def _iter_other_preemptors(self) -> Iterator[Placement]:
-        """Yield a placement for each pending pod of another workload that the change enables to run by preemption."""
-        for pod in filter(None, map(self._store.get_by_uid, self._log.chains)):
-            is_listed = pod.uid in self._log.created or find_workload(self._store, pod.get_object()) in self._workloads
+    def _with_victims_of_pending_pods(self, placements: list[Placement]) -> list[Placement]:
+        """Add the victims of the pending pods of other workloads, which the change has enabled to preempt."""
+        preemptors = [
+            pod
+            for pod in filter(None, map(self._store.get_by_uid, self._log.chains))
+            if pod.uid not in self._log.created and find_workload(self._store, pod.get_object()) not in self._workloads
+        ]
+        if not placements:
             # A pod that did not run before the change either must not turn the answer into no.
-            if not is_listed and is_ready(pod.get_object()) and not pod.deleting:
-                yield self.describe_existing(pod)
+            return [self.describe_existing(pod) for pod in preemptors if is_ready(pod.get_object())]
+        first, *others = placements
+        indirect = (replace(victim, is_direct=False) for pod in preemptors for victim in self._iter_victims(pod, None))
+        return [replace(first, victims=(*first.victims, *indirect)), *others]
 
     def _build_candidate(self, pod: JsonObject, workload: Workload) -> CandidatePod:
         manifest = self._workloads.get(workload)
