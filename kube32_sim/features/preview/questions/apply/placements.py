@@ -68,16 +68,15 @@ class PlacementReporter:
                 placements.append(self._describe(record.admitted, record.latest, record.workload))
             elif uid in log.chains:
                 unlisted_victims.setdefault(record.workload, []).extend(self._iter_victims(record.latest, None))
-        placements = self._with_victims_of_pending_pods(placements)
         denied: set[str] = set()
         for uid, failure in log.failed_creates.items():
             if self._cluster.experiment.failed_pods[uid] < MAX_FAILED_PODS:
                 placements += self._iter_denied(uid, failure.message, denied)
+        placements = self._with_victims_of_pending_pods(placements)
         # A rollout's temporary pods have no placement, so list their victims under the first pod of the workload.
         for index, placement in enumerate(placements):
             if victims := unlisted_victims.pop(placement.pod.workload, None):
-                indirect = (replace(victim, is_direct=False) for victim in victims)
-                placements[index] = replace(placement, victims=(*placement.victims, *indirect))
+                placements[index] = _with_indirect_victims(placement, victims)
         stranded = [victim.pod for placement in placements for victim in placement.victims if not victim.node]
         self._cluster.warnings.add(Kind.VICTIM_STRANDED, stranded)
         return placements
@@ -105,10 +104,12 @@ class PlacementReporter:
         ]
         if not placements:
             # A pod that did not run before the change either must not turn the answer into no.
-            return [self.describe_existing(pod) for pod in preemptors if is_ready(pod.get_object())]
+            return [
+                self.describe_existing(pod) for pod in preemptors if is_ready(pod.get_object()) and not pod.deleting
+            ]
         first, *others = placements
-        indirect = (replace(victim, is_direct=False) for pod in preemptors for victim in self._iter_victims(pod, None))
-        return [replace(first, victims=(*first.victims, *indirect)), *others]
+        victims = (victim for pod in preemptors for victim in self._iter_victims(pod, None))
+        return [_with_indirect_victims(first, victims), *others]
 
     def _build_candidate(self, pod: JsonObject, workload: Workload) -> CandidatePod:
         manifest = self._workloads.get(workload)
@@ -287,6 +288,13 @@ def report_reasons(cluster: ClusterCopy, placements: Iterable[Placement]) -> Non
     """Record why the pods of each workload would not run, for answers that do not show the placements."""
     for item in {item.pod.workload: item for item in placements if not item.would_run}.values():
         cluster.warnings.add(Kind.POD_NOT_RUNNING, item.pod.workload.display_name, reason=item.note or item.message)
+
+
+def _with_indirect_victims(placement: Placement, victims: Iterable[Victim]) -> Placement:
+    """Return a placement that also lists the victims of other pods, each of them once."""
+    listed = {victim.pod for victim in placement.victims}
+    added = {victim.pod: replace(victim, is_direct=False) for victim in victims if victim.pod not in listed}
+    return replace(placement, victims=(*placement.victims, *added.values()))
 
 
 def _count_desired_pods(kind: str, workload: JsonObject) -> int:

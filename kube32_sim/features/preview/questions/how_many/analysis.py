@@ -309,7 +309,7 @@ def _is_driver(placement: Placement) -> bool:
 
 
 def _adds_pod(placement: Placement) -> bool:
-    return placement.would_run and not placement.victims
+    return placement.would_run and not any(victim.is_direct for victim in placement.victims)
 
 
 def _describe_limit(placements: Sequence[Placement], prediction: Prediction) -> str:
