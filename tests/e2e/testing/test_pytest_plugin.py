@@ -343,7 +343,7 @@ def test_teardown_raises_a_background_crash(suite: Suite) -> None:
         """
     )
     result = suite.run()
-    result.assert_outcomes(passed=1, errors=1)
+    result.assert_outcomes(failed=1, errors=1)
     result.stdout.fnmatch_lines(["*BackgroundTaskError: a store listener*ZeroDivisionError*"])
 
 
