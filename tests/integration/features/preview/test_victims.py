@@ -10,8 +10,17 @@ from kube32_sim.apimachinery.meta import get_namespaced_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DEPLOYMENTS, PODS, PRIORITY_CLASSES
 from kube32_sim.cluster.engine import Engine
-from tests.integration.features.preview.exports import running, workload
-from tests.integration.features.preview.helpers import HOSTNAME, NODES, machine, named, preview, requesting, status_of
+from tests.integration.features.preview.exports import pod_denying_policy, running, workload
+from tests.integration.features.preview.helpers import (
+    HOSTNAME,
+    NODES,
+    machine,
+    named,
+    names_of,
+    preview,
+    requesting,
+    status_of,
+)
 from tests.support.endless_preemption import HIGH, build_affinity
 from tests.support.endless_preemption import URGENT as LOOPING_POD
 from tests.support.objects import named_pod
@@ -27,8 +36,16 @@ def build_spec(cpu: str, priority: int, **fields) -> JsonObject:
     return {"containers": requesting(cpu), "priority": priority, "priorityClassName": f"p{priority}", **fields}
 
 
+NEAR_DB = build_affinity("podAffinity", "db", HOSTNAME)
 URGENT = named_pod("urgent", **build_spec("3", 9, nodeSelector={HOSTNAME: "a"}))
 CHAIN = [*NODES, *CLASSES, *running("middle", "a", **build_spec("3", 5)), *running("low", "b", **build_spec("2", 0))]
+FULL_NODE = [
+    machine("a"),
+    *CLASSES,
+    *running("db", "a", **build_spec("2", 9)),
+    *running("low", "a", **build_spec("2", 0)),
+]
+STOPPED_DB = workload("db", 0, **build_spec("2", 9))
 
 
 @both_profiles
@@ -51,7 +68,7 @@ def test_indirect_victim_that_moves_is_shown_with_its_node_instead_of_a_warning(
 
 @both_profiles
 def test_victim_of_a_pending_pod_that_the_change_lets_preempt_is_listed_under_the_new_pod(preview_files, profile):
-    cache = named_pod("cache", **build_spec("3", 5, affinity=build_affinity("podAffinity", "db", HOSTNAME)))
+    cache = named_pod("cache", **build_spec("3", 5, affinity=NEAR_DB))
     existing = [machine("a"), *CLASSES, cache, *running("low", "a", **build_spec("2", 0))]
     result = preview_files(existing, [workload("db", **build_spec("1", 9))], "--profile", profile)
     (placement,) = status_of(result)["placements"]
@@ -60,16 +77,46 @@ def test_victim_of_a_pending_pod_that_the_change_lets_preempt_is_listed_under_th
     assert placement["victims"] == [{"pod": "default/low-0", "priority": 0, "node": None, "phase": "Pending"}]
 
 
+@both_profiles
+def test_victim_that_a_new_pod_shares_with_a_pending_pod_is_listed_once(preview_files, profile):
+    spec = build_spec("1500m", 5, affinity=NEAR_DB)
+    existing = [machine("a"), *CLASSES, *running("low", "a", **build_spec("3", 0)), named_pod("cache", **spec)]
+    manifests = [workload("web", **spec), workload("db", **build_spec("1", 9))]
+    web, _ = status_of(preview_files(existing, manifests, "--profile", profile))["placements"]
+    assert [victim["pod"] for victim in web["victims"]] == ["default/low-0"]
+
+
+@both_profiles
+def test_how_many_counts_a_replica_that_only_lets_a_pending_pod_preempt(preview_files, profile):
+    cache = named_pod("cache", **build_spec("3", 5, affinity=NEAR_DB))
+    existing = [machine("a"), *CLASSES, cache, *running("low", "a", **build_spec("3", 0))]
+    result = preview_files(existing, [workload("db", **build_spec("1", 9))], "--profile", profile, "--how-many")
+    assert status_of(result)["capacity"]["rounds"] == 1
+
+
 def test_pending_pod_that_preempts_gets_its_own_row_if_the_change_adds_no_pod(preview_files):
-    full = [*running("db", "a", **build_spec("2", 9)), *running("low", "a", **build_spec("2", 0))]
-    existing = [machine("a"), *CLASSES, *full, named_pod("cache", **build_spec("3", 5))]
-    (placement,) = status_of(preview_files(existing, [workload("db", 0, **build_spec("2", 9))]))["placements"]
+    existing = [*FULL_NODE, named_pod("cache", **build_spec("3", 5))]
+    (placement,) = status_of(preview_files(existing, [STOPPED_DB]))["placements"]
     assert placement["pod"] == "cache"
     assert placement["victims"] == [{"pod": "default/low-0", "priority": 0, "node": None, "phase": "Pending"}]
 
 
+def test_pending_pod_that_preempts_gets_no_row_if_the_new_pods_are_denied(preview_files):
+    existing = [*FULL_NODE, *pod_denying_policy(), named_pod("cache", **build_spec("3", 5))]
+    status = status_of(preview_files(existing, [STOPPED_DB, workload("web")]))
+    assert names_of(status) == ["web-0", "low-1"]
+    assert [victim["pod"] for victim in status["placements"][0]["victims"]] == ["default/low-0"]
+
+
+def test_pending_pod_that_preempts_but_does_not_start_does_not_fail_a_scale_down(passing_preview):
+    cache = named_pod("cache", **build_spec("3", 5))
+    cache["spec"]["containers"][0]["image"] = "Invalid"
+    warnings = passing_preview([*FULL_NODE, cache], [STOPPED_DB])
+    assert "preempted pods would get no new node: default/low-0" in warnings
+
+
 def test_victim_of_a_pending_pod_that_still_does_not_run_gets_a_warning(passing_preview):
-    cache = named_pod("cache", **build_spec("3", 5, affinity=build_affinity("podAffinity", "db", HOSTNAME)))
+    cache = named_pod("cache", **build_spec("3", 5, affinity=NEAR_DB))
     cache["spec"]["containers"][0]["image"] = "Invalid"
     existing = [machine("a"), *CLASSES, cache, *running("low", "a", **build_spec("2", 0))]
     warnings = passing_preview(existing, [workload("db", **build_spec("1", 9))])
@@ -80,6 +127,13 @@ def test_pod_that_preempts_in_vain_lists_its_victim_once(preview_files):
     result = preview_files([machine("a"), HIGH, *running("batch", "a")], [LOOPING_POD], output="table")
     assert result.exit_code == 1
     assert "has to preempt them again; evicts 1: default/batch-0 (to a)" in result.stdout
+
+
+def test_row_of_a_preempted_preemptor_names_each_eviction_once(preview_files):
+    existing = [machine("a"), *CLASSES, *running("low", "a", **build_spec("3", 0))]
+    manifests = [named_pod("middle", **build_spec("3", 5)), URGENT]
+    result = preview_files(existing, manifests, "--profile", "kestrel", output="table")
+    assert "Preempted by default/urgent on node a; evicts 1: default/low-0 (pending)\n" in result.stdout
 
 
 def test_victim_of_a_temporary_pod_of_a_rollout_is_listed(preview_simulator):
