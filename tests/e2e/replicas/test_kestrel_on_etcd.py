@@ -1,12 +1,15 @@
-"""Tests for the Kestrel scheduler profile with two replicas."""
+"""Tests for the Kestrel scheduler profile on etcd, where the server checks each binding again."""
 
 from __future__ import annotations
 
 import asyncio
 from typing import Any
 
+from kube32_sim import Cluster
 from kube32_sim.client import NODES, PODS, PRIORITY_CLASSES, Resource
 from kube32_sim.cluster.engine import Engine
+from tests.integration.scheduler import board_memory
+from tests.integration.scheduler.board_memory import URGENT, build_pod, list_victims
 from tests.support.etcd import Etcd
 from tests.support.objects import pod
 from tests.support.replicas import ELECTION
@@ -56,6 +59,22 @@ async def test_replicas_do_not_overcommit_node_and_leader_preempts(etcd: Etcd) -
         )
         pods = [stored.get_object() for stored in first.store.list(("", "pods"))]
         assert sum("nodeName" in item["spec"] for item in pods) == 3
+
+
+def test_preemptor_is_bound_beside_a_pod_that_requests_memory_but_cannot_start(etcd: Etcd) -> None:
+    """The eviction leaves 100Ki of the board's 200Ki, which is too little if the blocked pod's request counts."""
+    blocked = build_pod("blocked", "60", URGENT)
+    blocked["spec"]["containers"][0]["envFrom"] = [{"configMapRef": {"name": "missing"}}]
+    with Cluster(profile="kestrel", store=f"{etcd.url}/charges", nodes="esp32=1") as cluster:
+        cluster.apply([*board_memory.PRIORITY_CLASSES, build_pod("peer", "8/100", URGENT), build_pod("low", "40")])
+        cluster.wait_for("pods", "condition=Ready")
+        cluster.create(blocked)
+        cluster.wait_for(
+            "pod/blocked", "jsonpath={.status.containerStatuses[0].state.waiting.reason}=CreateContainerConfigError"
+        )
+        cluster.create(build_pod("urgent", "80", URGENT))
+        cluster.wait_for("pod/urgent", "condition=Ready")
+        assert list_victims(cluster.events()) == ["low"]
 
 
 def spec_of(cluster: Engine, resource: Resource, key: str) -> dict[str, Any]:
