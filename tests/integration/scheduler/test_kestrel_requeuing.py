@@ -564,6 +564,20 @@ def test_script_that_finishes_the_deletion_requeues_the_victim(script) -> None:
     assert get_places(cluster)["old"] == "Pending"
 
 
+def test_script_that_sends_the_uid_cannot_delete_or_fail_the_requeued_victim(script) -> None:
+    cluster, http = script
+    uid = cluster.get("pod/old")["metadata"]["uid"]
+    report = {"metadata": {"uid": uid}, "status": {"phase": "Failed"}}
+    deletion = {"gracePeriodSeconds": 0, "preconditions": {"uid": uid}}
+    http("PATCH", f"{OLD}/status", report)
+    http("DELETE", OLD, deletion)
+    deletion_code, _ = http.request("DELETE", OLD, deletion)
+    assert deletion_code == 409
+    report_code, _ = http.request("PATCH", f"{OLD}/status", report)
+    assert report_code == 422
+    assert get_places(cluster)["old"] == "Pending"
+
+
 def test_dry_run_of_the_deletion_by_a_script_does_not_requeue_the_victim(script) -> None:
     cluster, http = script
     before = cluster.get("pod/old")
