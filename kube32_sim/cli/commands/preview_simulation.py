@@ -30,7 +30,7 @@ from kube32_sim.features.preview.output import capacity
 from kube32_sim.features.preview.output.explanation import render as render_explanation
 from kube32_sim.features.preview.output.placements import render_document
 from kube32_sim.features.preview.output.warnings import Verdict, format_warnings
-from kube32_sim.features.preview.questions.apply.placements import PlacementReporter
+from kube32_sim.features.preview.questions.apply.placements import PlacementReporter, report_moved_victims
 from kube32_sim.features.preview.questions.apply.prediction import check_manifests, count_requested_pods, predict
 from kube32_sim.features.preview.questions.board_overhead import apply_board_rules
 from kube32_sim.features.preview.questions.drain import drain_nodes, select_nodes
@@ -114,7 +114,9 @@ async def _answer(parsed: argparse.Namespace, cluster: ClusterCopy, prediction: 
     """Answer a question about the cluster as it is after the manifests have been applied."""
     if parsed.explain is not None:
         placement = _find_placement(parsed.explain, prediction.placements, parsed.namespace)
+        report_moved_victims(cluster, (item for item in prediction.placements if item is not placement))
         return await _explain(parsed, cluster, placement, prediction.failures)
+    report_moved_victims(cluster, prediction.placements)
     if parsed.drain is not None:
         return await _check_drain(parsed, cluster, prediction)
     return await _check_survival(parsed, cluster, prediction)
@@ -166,6 +168,8 @@ async def _explain(
     parsed: argparse.Namespace, cluster: ClusterCopy, placement: Placement, failures: Sequence[str] = ()
 ) -> Answer:
     explanation = await explain_placement(cluster, placement)
+    if not explanation.fits:  # The text names the victims only of a pod that fits.
+        report_moved_victims(cluster, [placement])
     text, document = render_explanation(explanation, wide=parsed.output == "wide")
     return Answer(text, document, "yes" if explanation.fits else "no", cluster.warnings, failures)
 

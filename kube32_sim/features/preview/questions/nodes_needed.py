@@ -28,6 +28,7 @@ from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.questions.apply.containers import check_containers
 from kube32_sim.features.preview.questions.apply.placements import (
     PlacementReporter,
+    report_moved_victims,
     report_reasons,
 )
 from kube32_sim.features.preview.questions.apply.prediction import Application, predict
@@ -172,6 +173,7 @@ async def _describe(
     failures = replace(prediction, placements=(), unstarted=0).list_problems()
     failures += await check_containers(cluster, [item.pod.obj for item in retried if item.would_run])
     report_reasons(cluster, failing.values())
+    report_moved_victims(cluster, placements.values())
     # Another board could still help a driver, if the pods that take its room went there.
     unhelped = [
         pod.key for pod in _list_pending(cluster) if _has_movable_pod([pod]) and not is_driver_pod(pod.get_object())

@@ -45,6 +45,7 @@ FULL_NODE = [
     *running("db", "a", **build_spec("2", 9)),
     *running("low", "a", **build_spec("2", 0)),
 ]
+SMALL_NODE = machine("c", amounts={"cpu": "2", "memory": "1Gi", "pods": "10"})
 STOPPED_DB = workload("db", 0, **build_spec("2", 9))
 
 
@@ -59,10 +60,48 @@ def test_victim_of_a_replacement_is_listed_under_the_pod_that_started_the_chain(
 
 @both_profiles
 def test_indirect_victim_that_moves_is_shown_with_its_node_instead_of_a_warning(preview_files, profile):
-    small = machine("c", amounts={"cpu": "2", "memory": "1Gi", "pods": "10"})
-    result = preview_files([small, *CHAIN], [URGENT], "--profile", profile, output="wide")
+    result = preview_files([SMALL_NODE, *CHAIN], [URGENT], "--profile", profile, output="wide")
     assert "evicts 2: default/middle-0 (to b), default/low-0 (to c)" in result.stdout
     assert "fits after evicting 1 pod" in result.stdout
+    assert "would also be replaced" not in result.stderr
+
+
+@both_profiles
+@pytest.mark.parametrize("question", ["--nodes-needed", "--survive=node", "--drain=a", "--explain=other"])
+def test_answer_without_rows_names_the_victims_that_move(preview_files, profile, question):
+    result = preview_files([SMALL_NODE, *CHAIN], [URGENT, named_pod("other")], "--profile", profile, question)
+    assert "these pods would also be replaced: default/middle-0, default/low-0" in result.stderr
+
+
+def test_explanation_of_a_pod_that_fits_names_its_victims_once(preview_files):
+    result = preview_files([SMALL_NODE, *CHAIN], [URGENT], "--explain=urgent", output="table")
+    assert "fits on a, evicting default/middle-0, default/low-0" in result.stdout
+    assert "would also be replaced" not in result.stderr
+
+
+def test_explanation_of_a_pod_that_does_not_start_names_the_victims_that_move(failing_preview):
+    urgent = named_pod("urgent", **build_spec("3", 9, nodeSelector={HOSTNAME: "a"}))
+    urgent["spec"]["containers"][0]["image"] = "Invalid"
+    warnings = failing_preview([SMALL_NODE, *CHAIN], [urgent], "--explain=urgent")
+    assert "would also be replaced: default/middle-0, default/low-0" in warnings
+
+
+def test_how_many_names_a_victim_that_a_counted_replica_lets_a_pending_pod_move(passing_preview):
+    cache = named_pod("cache", **build_spec("3", 5, affinity=NEAR_DB))
+    existing = [machine("a"), SMALL_NODE, *CLASSES, cache, *running("low", "a", **build_spec("2", 0))]
+    database = workload("db", **build_spec("1", 9, nodeSelector={HOSTNAME: "a"}))
+    assert "would also be replaced: default/low-0" in passing_preview(existing, [database], "--how-many")
+
+
+def test_how_many_names_the_victims_that_a_daemon_set_moves(passing_preview):
+    manifests = [workload("agent", kind="DaemonSet", **URGENT["spec"]), workload("web", **build_spec("1", 0))]
+    warnings = passing_preview([SMALL_NODE, *CHAIN], manifests, "--how-many")
+    assert "would also be replaced: default/middle-0, default/low-0" in warnings
+
+
+def test_how_many_omits_the_moved_victims_of_a_pod_that_it_does_not_count(preview_files):
+    result = preview_files([SMALL_NODE, *CHAIN], [URGENT], "--how-many")
+    assert status_of(result)["capacity"]["rounds"] == 0
     assert "would also be replaced" not in result.stderr
 
 

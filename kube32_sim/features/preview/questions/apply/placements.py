@@ -290,6 +290,15 @@ def report_reasons(cluster: ClusterCopy, placements: Iterable[Placement]) -> Non
         cluster.warnings.add(Kind.POD_NOT_RUNNING, item.pod.workload.display_name, reason=item.note or item.message)
 
 
+def report_moved_victims(cluster: ClusterCopy, placements: Iterable[Placement]) -> None:
+    """Record the victims that get a new node, for answers that do not show the placements.
+
+    `PlacementReporter` has already warned about the other victims.
+    """
+    moved = (victim.pod for item in placements for victim in item.victims if victim.node)
+    cluster.warnings.add(Kind.OTHER_POD_REPLACED, moved)
+
+
 def _with_indirect_victims(placement: Placement, victims: Iterable[Victim]) -> Placement:
     """Return a placement that also lists the victims of other pods, each of them once."""
     listed = {victim.pod for victim in placement.victims}

@@ -22,7 +22,7 @@ from kube32_sim.features.preview.cluster_copy.stand_ins import get_scale_target,
 from kube32_sim.features.preview.output.warnings import format_warnings
 from kube32_sim.features.preview.questions.apply.containers import find_container_problems, runs_script
 from kube32_sim.features.preview.questions.apply.manifests import Applier, is_workload, list_hook_events
-from kube32_sim.features.preview.questions.apply.placements import report_reasons
+from kube32_sim.features.preview.questions.apply.placements import report_moved_victims, report_reasons
 from kube32_sim.features.preview.questions.apply.prediction import count_requested_pods, predict
 from kube32_sim.features.preview.questions.how_many.capacity import (
     MAX_PODS,
@@ -82,6 +82,7 @@ class CapacityAnalysis:
         for failure in others.failures:
             self._warnings.add(Kind.POD_FAILED, (item.source for item in supporting), problem=failure)
         report_reasons(self._cluster, others.placements)
+        report_moved_victims(self._cluster, others.placements)
         self._audit = Audit(self._cluster)
         self._state = self._cluster.capture_state()
         for manifest, count in zip(self._workloads, requested, strict=True):
@@ -110,6 +111,8 @@ class CapacityAnalysis:
         (sample,) = self._scale(manifest, 1)
         async with self._cluster.trial(keep_warnings=True):
             prediction = await predict(self._cluster, [sample])
+        # The count leaves out a pod that has to preempt, so the victims of such a pod would stay where they are.
+        report_moved_victims(self._cluster, filter(_adds_pod, prediction.placements))
         if len(prediction.rejections) > prediction.quota_rejections:
             raise PreviewError("\n".join(prediction.rejections))
         for failure in prediction.failures:
