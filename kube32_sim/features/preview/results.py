@@ -95,6 +95,7 @@ class Victim:
     """A preempted pod (`namespace/name`) and its new node, or else "" and the `phase` in which it is left.
 
     `is_direct` is false if the pod makes room not for the placed pod, but for another, such as a victim's replacement.
+    `evicted_for` is the `namespace/name` of the pod that was already pending, if such a pod started the preemptions.
     """
 
     pod: str
@@ -102,6 +103,7 @@ class Victim:
     node: str = ""
     phase: Literal["Pending", "Deleted", "Failed"] = "Pending"
     is_direct: bool = True
+    evicted_for: str | None = None
 
 
 class NodeResult(NamedTuple):

@@ -108,7 +108,9 @@ class PlacementReporter:
                 self.describe_existing(pod) for pod in preemptors if is_ready(pod.get_object()) and not pod.deleting
             ]
         first, *others = placements
-        victims = (victim for pod in preemptors for victim in self._iter_victims(pod, None))
+        victims = (
+            replace(victim, evicted_for=pod.key) for pod in preemptors for victim in self._iter_victims(pod, None)
+        )
         return [_with_indirect_victims(first, victims), *others]
 
     def _build_candidate(self, pod: JsonObject, workload: Workload) -> CandidatePod:
