@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.serializer import yamltext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import escape_unprintable, format_names, format_table, pluralize
 from kube32_sim.features.preview.output.warnings import MAX_NAMES, format_warnings
-from kube32_sim.features.preview.results import NodeResult, Placement, Prediction, Victim, WorkloadOutcome
+from kube32_sim.features.preview.results import NodeResult, Placement, Prediction, WorkloadOutcome
 
 NONE = "<none>"
 
@@ -76,18 +76,17 @@ def _format_message(placement: Placement) -> str:
     if placement.tied:
         others = [name for name in placement.tied if name != placement.node]
         notes.append(f"tied with {abbreviate_names(others)}, first by name")
-    if placement.victims:
-        victims = list(map(_format_victim, placement.victims))
-        notes.append(f"evicts {len(victims)}: {abbreviate_names(victims)}")
+    for pending_pod in dict.fromkeys(victim.evicted_for for victim in placement.victims):
+        victims = [
+            f"{victim.pod} ({f'to {victim.node}' if victim.node else victim.phase.lower()})"
+            for victim in placement.victims
+            if victim.evicted_for == pending_pod
+        ]
+        subject = f"the pending pod {pending_pod} " if pending_pod else ""
+        notes.append(f"{subject}evicts {len(victims)}: {abbreviate_names(victims)}")
     if placement.node:  # Otherwise, the message has already said what the note does.
         notes.append(placement.note)
     return "; ".join(filter(None, notes))
-
-
-def _format_victim(victim: Victim) -> str:
-    fate = f"to {victim.node}" if victim.node else victim.phase.lower()
-    cause = f" for the pending pod {victim.evicted_for}" if victim.evicted_for else ""
-    return f"{victim.pod} ({fate}){cause}"
 
 
 def abbreviate_names(names: Sequence[str]) -> str:

@@ -143,7 +143,7 @@ def test_pending_pod_that_preempts_gets_its_own_row_if_the_change_adds_no_pod(pr
 def test_row_of_an_unrelated_pod_names_the_pending_pod_that_preempts(preview_files):
     existing = [*FULL_NODE, named_pod("cache", **build_spec("3", 5))]
     result = preview_files(existing, [STOPPED_DB, workload("web")], output="table")
-    assert "evicts 1: default/low-0 (pending) for the pending pod default/cache" in result.stdout
+    assert "the pending pod default/cache evicts 1: default/low-0 (pending)" in result.stdout
 
 
 def test_pending_pod_that_preempts_gets_no_row_if_the_new_pods_are_denied(preview_files):
