@@ -167,9 +167,10 @@ async def _count_pods(parsed: argparse.Namespace, cluster: ClusterCopy, manifest
 async def _explain(
     parsed: argparse.Namespace, cluster: ClusterCopy, placement: Placement, failures: Sequence[str] = ()
 ) -> Answer:
-    explanation = await explain_placement(cluster, placement)
-    if not explanation.fits:  # The text names the victims only of a pod that fits.
-        report_moved_victims(cluster, [placement])
+    own_victims = tuple(victim for victim in placement.victims if not victim.evicted_for)
+    explanation = await explain_placement(cluster, replace(placement, victims=own_victims))
+    # The text names the victims only of a pod that fits.
+    report_moved_victims(cluster, [placement], shown=own_victims if explanation.fits else ())
     text, document = render_explanation(explanation, wide=parsed.output == "wide")
     return Answer(text, document, "yes" if explanation.fits else "no", cluster.warnings, failures)
 

@@ -79,6 +79,13 @@ def test_explanation_of_a_pod_that_fits_names_its_victims_once(preview_files):
     assert "would also be replaced" not in result.stderr
 
 
+def test_explanation_leaves_the_victims_of_a_pending_pod_to_a_warning(preview_files):
+    existing = [SMALL_NODE, *FULL_NODE, named_pod("cache", **build_spec("3", 5))]
+    result = preview_files(existing, [STOPPED_DB, workload("web")], "--explain=web-0")
+    assert "victims" not in status_of(result)
+    assert "would also be replaced: default/low-0" in result.stderr
+
+
 def test_explanation_of_a_pod_that_does_not_start_names_the_victims_that_move(failing_preview):
     urgent = named_pod("urgent", **build_spec("3", 9, nodeSelector={HOSTNAME: "a"}))
     urgent["spec"]["containers"][0]["image"] = "Invalid"

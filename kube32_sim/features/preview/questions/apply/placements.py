@@ -292,12 +292,14 @@ def report_reasons(cluster: ClusterCopy, placements: Iterable[Placement]) -> Non
         cluster.warnings.add(Kind.POD_NOT_RUNNING, item.pod.workload.display_name, reason=item.note or item.message)
 
 
-def report_moved_victims(cluster: ClusterCopy, placements: Iterable[Placement]) -> None:
+def report_moved_victims(
+    cluster: ClusterCopy, placements: Iterable[Placement], *, shown: Collection[Victim] = ()
+) -> None:
     """Record the victims that get a new node, for answers that do not show the placements.
 
-    `PlacementReporter` has already warned about the other victims.
+    Leave out those that the answer has `shown`. `PlacementReporter` has already warned about victims without a node.
     """
-    moved = (victim.pod for item in placements for victim in item.victims if victim.node)
+    moved = (victim.pod for item in placements for victim in item.victims if victim.node and victim not in shown)
     cluster.warnings.add(Kind.OTHER_POD_REPLACED, moved)
 
 
