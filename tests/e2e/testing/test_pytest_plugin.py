@@ -337,7 +337,7 @@ def test_marker_overrides_settings(kube32):
 def test_teardown_raises_a_background_crash(suite: Suite) -> None:
     suite.write(
         test_crash="""
-        def test_passes(kube32):
+        def test_crashes_a_listener(kube32):
             kube32._running.engine.store.subscribe(lambda event: 1 / 0, [("", "configmaps")])
             kube32.create({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a"}})
         """
