@@ -16,7 +16,11 @@ REASONS = {
     "apiserver/admission/webhook/dispatcher.py": ["The first failure of the webhook calls is raised afterward."],
     "apiserver/server/handler.py": ["The client gets an error response."],
     "client/exec_credentials.py": ["The future raises it."],
-    "cluster/python_api/handle.py": ["`__enter__` raises it through a function.", "So does `__aenter__`."],
+    "cluster/python_api/handle.py": [
+        "`_unwrap` raises it.",
+        "`__enter__` raises it through a function.",
+        "So does `__aenter__`.",
+    ],
     "common/scheduler.py": ["The sweep raises it after the other pods."],
     "features/snapshot/importer/transaction.py": ["The first failure of a batch is raised afterward."],
     "storage/etcd/store.py": ["It is raised, unless the update has to be repeated with a newer object."],

@@ -36,6 +36,8 @@ _INTENDED_CONDITIONS = {
     ("batch/v1", "Job", "succeeded"): "condition=Complete",
     ("v1", "Node", "notready"): "condition=Ready=Unknown",
 }
+# What a predicate raises for a field that is not set yet. `next` raises StopIteration if a list lacks the item.
+_UNSET_FIELD_ERRORS = (LookupError, TypeError, StopIteration)
 
 
 class WaitCondition(Protocol):
@@ -205,7 +207,7 @@ class _JsonPathCondition:
 class _PredicateCondition:
     """A wait condition that calls a user-supplied predicate with the object.
 
-    If the predicate raises LookupError or TypeError, the condition is not met, because a field may not exist yet.
+    If the predicate raises one of the `_UNSET_FIELD_ERRORS`, the condition is not met.
     """
 
     def __init__(self, predicate: Callable[[JsonObject], object]) -> None:
@@ -215,7 +217,7 @@ class _PredicateCondition:
     def is_met(self, obj: JsonObject | None) -> bool:
         try:
             result = obj is not None and self._predicate(obj)
-        except (LookupError, TypeError):
+        except _UNSET_FIELD_ERRORS:
             return False
         except AttributeError as error:
             if error.obj is obj:
@@ -233,9 +235,10 @@ class _PredicateCondition:
         description = f"status is {json.dumps(obj.get('status'), default=repr)}"
         try:
             result = self._predicate(obj)
-        except (LookupError, TypeError) as error:
+        except _UNSET_FIELD_ERRORS as error:
             frame = traceback.extract_tb(error.__traceback__)[-1]
-            return f"{type(error).__name__}: {error}; {description}\n  raised at: {frame.filename}:{frame.lineno}"
+            problem = f"{type(error).__name__}: {error}" if error.args else type(error).__name__
+            return f"{problem}; {description}\n  raised at: {frame.filename}:{frame.lineno}"
         return f"the function returned None; {description}" if result is None else description
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import inspect
 import sys
 from collections.abc import Callable, Coroutine, Mapping, Sequence
@@ -66,6 +67,31 @@ def _call_operation(
     return coroutine
 
 
+async def _run_operation(
+    operations: ClusterOperations, name: str, args: Sequence[Any], kwargs: Mapping[str, Any]
+) -> Any:
+    """Return the result of an operation, or the exception that it has raised, which `_unwrap` raises again.
+
+    An operation can call the test's own code, such as a wait function or a matcher. asyncio does not pass every
+    exception on: SystemExit and KeyboardInterrupt would stop the cluster's event loop, and the caller would hang.
+    """
+    __tracebackhide__ = True
+    task = asyncio.current_task()
+    try:
+        return await _call_operation(operations, name, args, kwargs)
+    except BaseException as error:
+        if task is not None and task.cancelling():
+            raise
+        return error
+
+
+def _unwrap(outcome: Any) -> Any:
+    __tracebackhide__ = True
+    if isinstance(outcome, BaseException):
+        raise outcome
+    return outcome
+
+
 def _prepare_error(error: Exception, operations: ClusterOperations, method: str = "", hint: str = "") -> Exception:
     public = to_public_error(error)
     if isinstance(public, TypeError | ValueError):
@@ -90,7 +116,7 @@ def _build_blocking_method(
         context.run(BLOCKED_TASKS.set, blocked_tasks)
         context.run(BLOCKING_METHOD.set, name if blocked_tasks else None)
         try:
-            result: T = context.run(self._running.run, _call_operation(operations, name, args, kwargs))
+            result: T = _unwrap(context.run(self._running.run, _run_operation(operations, name, args, kwargs)))
         except EXPECTED_ERRORS as error:
             hint = blocked_tasks_hint if blocked_tasks and isinstance(error, TimeoutError) else ""
             raise _prepare_error(error, operations, name, hint) from None
@@ -123,7 +149,7 @@ def _build_async_method(
         __tracebackhide__ = True
         operations = self._running.operations
         try:
-            result: T = await self._running.run_async(_call_operation(operations, name, args, kwargs))
+            result: T = _unwrap(await self._running.run_async(_run_operation(operations, name, args, kwargs)))
         except EXPECTED_ERRORS as error:
             raise _prepare_error(error, operations, name) from None
         return result
@@ -299,6 +325,8 @@ class Kube32(_Handle):
         This needs `kube32_clock = shared` in pytest's settings. If the program raises an exception, or exits with a
         status other than 0, the test fails with its traceback. The program is stopped when the test or fixture that
         started it ends, or when you call `stop()` on the result. For a script, `kill()` is a power cut.
+
+        What a function returns is ignored. If `main` returns an exit status, write `start(lambda: sys.exit(main()))`.
 
         Args:
             program: A function, a coroutine function, the path of a script, or "-m", as in

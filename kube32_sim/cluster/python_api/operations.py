@@ -760,7 +760,10 @@ class ClusterOperations:
           never existed counts as gone, but the fixtures warn about it.
         - `rollout` waits until a rollout is complete, like `kubectl rollout status`.
         - A function receives the object, and returns true to end the wait. It may read fields that are not set yet,
-          because a LookupError or TypeError counts as false.
+          because a LookupError, TypeError or StopIteration counts as false. Any other exception is raised here.
+
+        A function gets one object at a time, so `lambda pods: len(pods) >= 3` counts the keys of one pod, and is true.
+        To wait for three pods, use `wait_for("deployment/web", lambda web: web["status"]["readyReplicas"] >= 3)`.
 
         A function runs in the cluster's own thread, so it may only read its argument. It cannot call this handle, a
         client or kubectl. Give each object its own `wait_for`, or send your request after the wait.

@@ -267,7 +267,7 @@ class ConditionWaiter:
     def _is_met(self, objects: list[JsonObject]) -> bool:
         if not objects:
             return self._condition.is_met(None)
-        return all(map(self._condition.is_met, objects))
+        return all(self._condition.is_met(obj) for obj in objects)  # `map` would take a StopIteration for the end.
 
     def _describe_final_outcome(self, objects: list[JsonObject], condition: str | None) -> str:
         store = self._engine.registry.store

@@ -1,10 +1,30 @@
-"""Test the advice for a function of `wait_for` that calls its cluster."""
+"""Test how the handle treats the test's own functions, and what they raise."""
 
 from __future__ import annotations
+
+import asyncio
+import sys
+from collections.abc import Iterator
+from typing import Any
+from unittest import mock
 
 import pytest
 
 from kube32_sim import Cluster
+from kube32_sim.testing import Kube32
+from tests.support.objects import deployment_manifest, named_pod
+
+NODE = "node/esp32-node-01"
+
+
+class EmptyError(Exception):
+    """An exception that is false, which a future of the standard library takes for none."""
+
+    def __len__(self) -> int:
+        return 0
+
+
+ERRORS = [SystemExit, KeyboardInterrupt, GeneratorExit, asyncio.CancelledError, StopAsyncIteration, EmptyError]
 
 
 def test_second_wait_replaces_a_call_from_a_function() -> None:
@@ -13,3 +33,53 @@ def test_second_wait_replaces_a_call_from_a_function() -> None:
             cluster.wait_for("node/esp32-node-01", lambda _: cluster.get("node/esp32-node-02"))
         assert cluster.wait_for("node/esp32-node-01", lambda node: node["status"])
         assert cluster.wait_for("node/esp32-node-02", lambda node: node["status"])
+
+
+def is_ready(pod: dict[str, Any]) -> bool:
+    return next(each for each in pod["status"]["conditions"] if each["type"] == "Ready")["status"] == "True"
+
+
+@pytest.mark.parametrize("reference", ["pod/p", "pods"])
+def test_stop_iteration_counts_as_false(kube32: Kube32, reference: str) -> None:
+    kube32.create(named_pod("p", nodeSelector={"room": "nowhere"}))
+    with pytest.raises(TimeoutError, match=r"last seen: StopIteration; status is .*\n  raised at: .*test_wait_func"):
+        kube32.wait_for(reference, is_ready, timeout="5s")
+
+
+def test_function_that_searches_with_next_ends_the_wait_once_it_is_true(kube32: Kube32) -> None:
+    (pod,) = kube32.wait_for(kube32.create(named_pod("p")), is_ready)
+    assert pod["status"]["phase"] == "Running"
+
+
+@pytest.mark.parametrize("error", ERRORS)
+def test_wait_raises_what_its_function_raises(kube32: Kube32, error: type[BaseException]) -> None:
+    with pytest.raises(error):
+        kube32.wait_for(NODE, mock.Mock(side_effect=error))
+    assert kube32.wait_for(NODE, "condition=Ready")
+
+
+@pytest.mark.parametrize("error", ERRORS)
+async def test_awaited_wait_raises_what_its_function_raises(kube32: Kube32, error: type[BaseException]) -> None:
+    with pytest.raises(error):
+        await kube32.aio.wait_for(NODE, mock.Mock(side_effect=error))
+    assert await kube32.aio.wait_for(NODE, "condition=Ready")
+
+
+def test_exit_of_a_matcher_or_of_a_generator_of_manifests_is_raised(kube32: Kube32) -> None:
+    def iter_manifests() -> Iterator[dict[str, Any]]:
+        yield named_pod("p")
+        sys.exit(3)
+
+    matcher = mock.MagicMock()
+    matcher.__eq__.side_effect = SystemExit(2)
+    with pytest.raises(SystemExit, match="2"):
+        kube32.assert_object(NODE, {"kind": matcher})
+    with pytest.raises(SystemExit, match="3"):
+        kube32.apply(iter_manifests())
+    assert kube32.list("pods") == []
+
+
+def test_documented_function_waits_for_a_number_of_pods(kube32: Kube32) -> None:
+    kube32.apply(deployment_manifest("web", 3))
+    kube32.wait_for("deployment/web", lambda web: web["status"]["readyReplicas"] >= 3)
+    assert [pod["status"]["phase"] for pod in kube32.list("pods")] == ["Running"] * 3
