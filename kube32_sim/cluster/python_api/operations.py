@@ -775,7 +775,8 @@ class ClusterOperations:
             timeout: How long to wait on the cluster's clock. The default is 10 minutes, which usually pass in a moment.
                 It is shorter if time cannot be skipped: 30 seconds with `clock="real"`, and one minute while waiting
                 for a `run_locally` process.
-            labels: A label selector, used if `reference` is a type.
+            labels: A label selector. If `reference` names an object, the wait goes on until that object matches it,
+                unless the condition is `delete`.
 
         Raises:
             TimeoutError: The condition was not met. The message shows the last observed state and related events. The

@@ -176,10 +176,11 @@ class ConditionWaiter:
         self._engine = engine
         self._is_upstream = engine.options.profile_choice.is_upstream
         self._target = target
-        self._labels = labels
         self._condition = parse_condition(condition)
         self._client = engine.client
         self._keyword = self._condition.text if isinstance(condition, str) else ""  # A function may have any name.
+        # An object that lacks the labels must not count as deleted, so its name alone decides.
+        self._labels = "" if target.name and self._keyword == "delete" else labels
         self._original_uids = {uid} if uid and self._keyword == "delete" else set()
         if self._keyword == "rollout" and target.resource not in ROLLOUT_RESOURCES:
             raise UsageValueError(
@@ -225,7 +226,7 @@ class ConditionWaiter:
             has_time_left = True
             while True:
                 objects = await self._fetch()
-                if self._keyword == "rollout" and (failure := self._find_rollout_failure(objects)):
+                if self._keyword == "rollout" and (failure := await self._find_rollout_failure(objects)):
                     raise UsageTimeoutError(await self._format_failure(objects, f"failed, because {failure}"))
                 if self._is_met(objects):
                     if deferred:
@@ -241,28 +242,31 @@ class ConditionWaiter:
                     raise UsageTimeoutError(await self._format_timeout_message(objects, round(pacer.elapsed), pacer))
                 has_time_left = await pacer.step()
 
-    def _find_rollout_failure(self, objects: list[JsonObject]) -> str:
-        if self._target.name and self._original_uids.difference(obj["metadata"]["uid"] for obj in objects):
+    async def _find_rollout_failure(self, objects: list[JsonObject]) -> str:
+        if self._target.name and self._original_uids and not await self._read_originals():
             return "the object has been deleted"
         return "; ".join(filter(None, map(find_rollout_failure, objects)))
 
     async def _fetch(self) -> list[JsonObject]:
         """Return the objects that the condition is about."""
-        if self._keyword == "delete":
-            # Follow the original objects: one that is replaced has been deleted, and one that is relabeled has not.
-            return [obj for obj in await self._read(labels="") if obj["metadata"]["uid"] in self._original_uids]
-        return await self._read(self._labels)
+        return await (self._read_originals() if self._keyword == "delete" else self._read(self._labels))
+
+    async def _read_originals(self) -> list[JsonObject]:
+        """Return the original objects that remain. A replaced one has been deleted, and a relabeled one has not."""
+        return [obj for obj in await self._read(labels="") if obj["metadata"]["uid"] in self._original_uids]
 
     async def _read(self, labels: str) -> list[JsonObject]:
         target = self._target
         if not target.name:
             return (await self._client.list(target.resource, target.namespace, label_selector=labels)).items
+        selector = parse_label_selector(labels)
         try:
-            return [await self._client.get(target.resource, target.namespace, target.name)]
+            obj = await self._client.get(target.resource, target.namespace, target.name)
         except ApiError as error:
             if error.code != 404:
                 raise
             return []
+        return [obj] if selector.matches(get_labels(obj)) else []
 
     def _is_met(self, objects: list[JsonObject]) -> bool:
         if not objects:
@@ -361,7 +365,11 @@ class ConditionWaiter:
         """Say which names or labels exist instead of those that were wanted."""
         target = self._target
         listed = await self._client.list(target.resource, target.namespace)
-        if self._labels and listed.items:
+        named = next((obj for obj in listed.items if get_name(obj) == target.name), None)
+        if self._labels and named:
+            labels = ",".join(f"{key}={value}" for key, value in sorted(get_labels(named).items()))
+            found = f"{target.name} has {f'the labels {labels}' if labels else 'no labels'}"
+        elif self._labels and listed.items and not target.name:
             requirements = parse_label_selector(self._labels).requirements
             wanted = {requirement.key: ",".join(requirement.values) for requirement in requirements}
             found = describe_label_values("object", [get_labels(obj) for obj in listed.items], wanted)
