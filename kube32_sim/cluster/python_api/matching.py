@@ -3,15 +3,16 @@
 The expected value determines the comparison:
 
 - A dict matches if each of its fields matches. `None` requires an absent or null field, and `...` any other value.
-- A list of dicts that all have a `name`, or all have a `type`, is matched by that key. Extra items are allowed.
-- Any other list must have the same length and match item by item.
-- Other values must be equal. Booleans never equal numbers.
+- A list of dicts with distinct names, or with distinct types, is matched by that key. Extra items are allowed.
+- Any other list is matched by position. Extra items are allowed only at its end, and only with other names or types.
+- Any other value, such as `mock.ANY`, must equal a field that is present. Booleans never equal numbers.
 """
 
 from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from numbers import Number
 from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery.util.terminal import pluralize
@@ -70,8 +71,15 @@ def find_differences(expected: Any, actual: Any, path: str = "") -> Iterator[Dif
         yield from _diff_lists(convert_models(expected), convert_models(actual), path)
     elif isinstance(expected, Matching):
         yield from find_differences(expected.expected, actual, path)
-    elif expected != actual or isinstance(expected, bool) != isinstance(actual, bool):  # In Python, True == 1.
+    elif actual is _ABSENT or not _is_equal(expected, actual):
         yield Difference(path or ".", _format_value(expected), _format_value(actual))
+
+
+def _is_equal(expected: Any, actual: Any) -> bool:
+    are_numbers = isinstance(expected, Number) and isinstance(actual, Number)
+    if are_numbers and isinstance(expected, bool) != isinstance(actual, bool):  # In Python, True == 1.
+        return False
+    return bool(expected == actual)
 
 
 def _diff_mappings(expected: Mapping[Any, Any], actual: Mapping[Any, Any], path: str) -> Iterator[Difference]:
@@ -98,18 +106,19 @@ def _is_list(value: Any) -> bool:
     return isinstance(value, Sequence) and not isinstance(value, str | bytes)
 
 
-def _find_list_key(expected: Sequence[Any]) -> str:
-    """Return the first of `LIST_KEYS` that every expected item has, or ""."""
-    if not expected or not all(isinstance(entry, Mapping) for entry in expected):
-        return ""
-    return next((key for key in LIST_KEYS if all(key in entry for entry in expected)), "")
+def _index_items(items: Sequence[Any], key: str) -> dict[str, Any]:
+    """Return the dicts whose `key` is a string, by that string. As in a container's `env`, the last duplicate wins."""
+    return {item[key]: item for item in items if _has_key(item, key)}
+
+
+def _has_key(item: Any, key: str) -> bool:
+    return isinstance(item, Mapping) and isinstance(item.get(key), str)
 
 
 def _diff_lists(expected: Sequence[Any], actual: Sequence[Any], path: str) -> Iterator[Difference]:
-    if key := _find_list_key(expected):
-        by_key = {
-            entry[key]: entry for entry in actual if isinstance(entry, Mapping) and isinstance(entry.get(key), str)
-        }
+    keys = [key for key in LIST_KEYS if expected and all(_has_key(item, key) for item in expected)]
+    if key := next((key for key in keys if len(_index_items(expected, key)) == len(expected)), None):
+        by_key = _index_items(actual, key)
         for item in expected:
             item_path = f"{path}[{key}={item[key]}]"
             if item[key] in by_key:
@@ -117,6 +126,10 @@ def _diff_lists(expected: Sequence[Any], actual: Sequence[Any], path: str) -> It
             else:
                 yield Difference(item_path, _format_value(item), f"missing; found: {', '.join(by_key) or 'none'}")
         return
+    # Admission appends items of its own, such as the mount of a pod's token. A manifest must still match its object.
+    appended = actual[len(expected) :]
+    if keys and _index_items(appended, keys[0]).keys().isdisjoint(_index_items(expected, keys[0])):
+        actual = actual[: len(expected)]
     if len(expected) != len(actual):
         yield Difference(
             path or ".",

@@ -884,7 +884,8 @@ def _overlooks_deletion(expected: Any, pod: JsonObject) -> bool:
         return False
     # An expectation can hold models and `matching` at any depth, so try it on changed pods instead of searching it.
     requires_running = matching(expected) != pod | {"status": pod["status"] | {"phase": "Unknown"}}
-    requires_deletion = matching(expected) != pod | {"metadata": pod["metadata"] | {"deletionTimestamp": None}}
+    metadata = {name: value for name, value in pod["metadata"].items() if name != "deletionTimestamp"}
+    requires_deletion = matching(expected) != pod | {"metadata": metadata}
     return requires_running and not requires_deletion
 
 

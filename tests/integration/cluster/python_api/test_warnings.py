@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from typing import Any
+from unittest import mock
 
 import pytest
 from kubernetes import client, config
@@ -341,3 +342,10 @@ def test_create_that_fails_still_gives_its_warning(cluster: Kube32) -> None:
         cluster.create(named_pod("web", nodeSelector={"beta.kubernetes.io/os": "linux"}))
     (warning,) = pop_warnings(cluster)
     assert warning.startswith("pod/web: spec.nodeSelector[beta.kubernetes.io/os]: deprecated")
+
+
+def test_deletion_that_is_expected_with_any_gets_no_warning(cluster: Kube32) -> None:
+    start_pod(cluster)
+    cluster.delete("pod/web")
+    cluster.assert_object("pod/web", RUNNING | {"metadata": {"deletionTimestamp": mock.ANY}})
+    assert pop_warnings(cluster) == []

@@ -6,6 +6,7 @@ import copy
 from functools import reduce
 from operator import getitem
 from typing import Any
+from unittest import mock
 
 import pytest
 from hypothesis import given
@@ -74,6 +75,70 @@ def test_matching_accepts_subset_of_object(expected: Any) -> None:
 def test_difference_reports_path_expected_and_actual(expected: Any, path: str, expected_text: str, actual: str) -> None:
     assert list(find_differences(expected, POD)) == [(path, expected_text, actual)]
     assert matching(expected) != POD
+
+
+@pytest.mark.parametrize("value", [True, False, 0, "", None, [], {"a": 1}])
+def test_any_matches_every_field_that_is_present(value: Any) -> None:
+    assert matching({"field": mock.ANY}) == {"field": value}
+
+
+@pytest.mark.parametrize("expected", [mock.ANY, matching(mock.ANY), {"inner": mock.ANY}])
+def test_any_does_not_match_an_absent_field(expected: Any) -> None:
+    (difference,) = find_differences({"field": expected}, {})
+    assert difference.actual == "missing"
+
+
+def test_matcher_is_not_called_for_an_absent_field() -> None:
+    class Positive:
+        __hash__ = None
+
+        def __eq__(self, other: Any) -> bool:
+            return other > 0
+
+    assert matching({"count": Positive()}) == {"count": 1}
+    assert matching({"count": Positive()}) != {"count": 0}
+    assert matching({"count": Positive()}) != {}
+
+
+@pytest.mark.parametrize(("expected", "actual"), [(True, 1), (0, False), (1.0, True)])
+def test_boolean_does_not_match_a_number(expected: Any, actual: Any) -> None:
+    assert matching(expected) != actual
+
+
+FIRST, SECOND = ({"name": "data", "mountPath": path} for path in ("/first", "/second"))
+TOKEN = {"name": "token", "mountPath": "/token"}
+
+
+@pytest.mark.parametrize(
+    ("expected", "actual"),
+    [
+        ([FIRST, SECOND], [FIRST, SECOND]),
+        ([FIRST, SECOND], [FIRST, SECOND, TOKEN]),
+        ([{"name": mock.ANY}, {"name": ...}], [FIRST, TOKEN]),
+        ([{"name": 1}], [{"name": 1}]),
+        (
+            [{"name": "a", "type": "x"}, {"name": "a", "type": "y"}],
+            [{"name": "a", "type": "y"}, {"name": "a", "type": "x"}],
+        ),
+    ],
+)
+def test_list_matches_although_its_names_do_not_tell_the_items_apart(expected: Any, actual: Any) -> None:
+    assert list(find_differences(expected, actual)) == []
+
+
+@pytest.mark.parametrize(
+    ("expected", "actual"),
+    [
+        ([FIRST, SECOND], [SECOND, FIRST]),
+        ([FIRST, SECOND], [FIRST, SECOND, FIRST]),
+        ([FIRST, SECOND], [FIRST, TOKEN]),
+        ([{"name": "data"}, {"name": "data"}], [FIRST]),
+        ([{"name": mock.ANY}], [FIRST, TOKEN]),
+        ([{"name": "LOG", "value": "info"}], [{"name": "LOG", "value": "info"}, {"name": "LOG", "value": "debug"}]),
+    ],
+)
+def test_list_with_repeated_or_open_names_differs(expected: Any, actual: Any) -> None:
+    assert matching(expected) != actual
 
 
 def test_long_values_and_many_differences_are_truncated() -> None:
