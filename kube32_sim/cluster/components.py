@@ -16,7 +16,7 @@ from kube32_sim.apiserver.registry.rbac import AGGREGATION_MANAGER, ClusterRoleA
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.server.handler import ApiHandler
 from kube32_sim.cluster.backend import ApiBackend, build_backend
-from kube32_sim.cluster.controller_manager import create_scheduler
+from kube32_sim.cluster.controller_manager import CONTROLLER_MANAGER, create_scheduler
 from kube32_sim.cluster.dependencies import ClusterDependencies
 from kube32_sim.cluster.handler_factory import build_handlers
 from kube32_sim.cluster.parts import ClusterCallbacks, SimulationParts
@@ -24,9 +24,11 @@ from kube32_sim.cluster.profile import Profile
 from kube32_sim.cluster.sim_resources import SimResources
 from kube32_sim.cluster.wiring import Stoppable, load_faults
 from kube32_sim.features.external_kubelets import ExternalKubelets
+from kube32_sim.features.faked_status import FakedStatusHook
 from kube32_sim.features.missing_logs import MissingLogs
 from kube32_sim.features.pacing.client_activity import ClientActivity
 from kube32_sim.features.pacing.lease_watches import LeaseWatches
+from kube32_sim.kubelet.process import PROGRAM as KUBELET
 from kube32_sim.kubelet.runtime.exec import ContainerExecutor
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.kubelet.runtime.skipped_programs import SkippedPrograms
@@ -63,8 +65,15 @@ def build_components(
     scheduler = create_scheduler(options, profile, deps.store)
     warning_log = WarningLog()
     external_kubelets = ExternalKubelets(deps.store, deps.clock, warning_log)
+    faked_statuses = FakedStatusHook(
+        deps.store,
+        deps.clock,
+        controllers=profile.controllers,
+        own_managers=(CONTROLLER_MANAGER, KUBELET),
+        upstream=options.profile_choice.is_upstream,
+    )
     backend = build_backend(
-        options, profile, deps, scheduler, extra_hooks=[external_kubelets], runs_locally=runs_locally
+        options, profile, deps, scheduler, extra_hooks=[external_kubelets, faked_statuses], runs_locally=runs_locally
     )
     registry = backend.registry
     faults = load_faults(options, registry)

@@ -25,11 +25,17 @@ from kube32_sim.client import JOBS, PODS, Resource
 from kube32_sim.client.runtime.controller import Action, Controller, Lister, Patch, ReconcileResult
 
 COMPONENT = "job-controller"
+CONTROLLER_NAME = "kubernetes.io/job-controller"
 TRACKING_FINALIZER = "batch.kubernetes.io/job-tracking"
 
 # The (reason, message) of the two outcomes that kube32 has.
 COMPLETIONS_REACHED = ("CompletionsReached", "Reached expected number of succeeded pods")
 BACKOFF_LIMIT_EXCEEDED = ("BackoffLimitExceeded", "Job has reached the specified backoff limit")
+
+
+def is_managed(job: JsonObject) -> bool:
+    """Return whether the Job's `spec.managedBy` is unset or names the built-in Job controller."""
+    return bool(job["spec"].get("managedBy", CONTROLLER_NAME) == CONTROLLER_NAME)
 
 
 def find_true_condition(status: JsonObject, kind: str) -> JsonObject | None:

@@ -118,6 +118,7 @@ class Write:
         is_stale: See `Registry.patch`.
         modules: The inline Wasm modules that were extracted from the object, by digest.
         scheduling_group: The `schedulingGroup` of the object's pod spec, which defaulting drops. Set by a hook.
+        may_be_outdated: The client has read the object, but perhaps not its current revision. Set by a hook.
 
     The steps fill in the rest:
 
@@ -145,6 +146,7 @@ class Write:
     is_stale: Callable[[JsonObject], bool] | None = None
     modules: dict[str, bytes] = field(default_factory=dict)
     scheduling_group: object = None
+    may_be_outdated: bool = False
 
     size: int = 0
     may_suspend: bool = False

@@ -17,11 +17,12 @@ from kube32_controllers.common.job import (
     JobController,
     find_finished_condition,
     has_tracking_finalizer,
+    is_managed,
 )
 from kube32_controllers.common.util.ownership import MIN_AGE, AdoptingController
 from kube32_controllers.common.util.pod_control import WorkloadKey, get_workload
 from kube32_controllers.upstream.job.policies import compute_backoff_deadlines
-from kube32_controllers.upstream.job.sync import is_managed, reconcile_job
+from kube32_controllers.upstream.job.sync import reconcile_job
 from kube32_sim.apimachinery.meta import get_controller_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import JOBS, PODS, Resource

@@ -16,6 +16,7 @@ from kube32_controllers.common.job import (
     find_finished_condition,
     find_true_condition,
     has_tracking_finalizer,
+    is_managed,
 )
 from kube32_controllers.common.util.pod_control import (
     BURST,
@@ -66,13 +67,6 @@ from kube32_sim.client.runtime.controller import (
     ReconcileResult,
     build_object_reference,
 )
-
-CONTROLLER_NAME = "kubernetes.io/job-controller"
-
-
-def is_managed(job: JsonObject) -> bool:
-    """Return whether the Job's `spec.managedBy` is unset or names the built-in Job controller."""
-    return bool(job["spec"].get("managedBy", CONTROLLER_NAME) == CONTROLLER_NAME)
 
 
 def reconcile_job(
