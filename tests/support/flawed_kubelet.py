@@ -47,6 +47,8 @@ class Kubelet:
         labels = {} if self.flaw == "no-hostname" else {"kubernetes.io/hostname": "shelf"}
         status = {"conditions": READY, "allocatable": {"memory": "32Ki"}}
         node = {"metadata": {"name": "shelf", "labels": labels | {"kube32.io/board": "tiny"}}, "status": status}
+        if self.flaw == "runs-as":
+            node["metadata"]["annotations"] = {"sim.kube32.io/runs-as": "{}"}
         if self.send("POST", "/api/v1/nodes", node, tolerate=[409]).status == 409 and self.flaw == "exits-on-409":
             sys.exit("the node exists")
         lease = {"metadata": {"name": "shelf"}, "spec": {"leaseDurationSeconds": 20}}
@@ -59,6 +61,8 @@ class Kubelet:
             self.register()
         pods = {"constant-memory": (), "leaks-memory": self.ever_started}.get(self.flaw, self.running)
         metadata = {"annotations": {"kube32.io/memory-free": f"{32 - len(pods)}Ki"}}
+        if self.flaw == "adds-runs-as":
+            metadata["annotations"]["sim.kube32.io/runs-as"] = "{}"
         self.send("PATCH", "/api/v1/nodes/shelf", {"metadata": metadata})
         if self.flaw != "ready-once":
             self.send("PATCH", "/api/v1/nodes/shelf/status", {"status": {"conditions": READY}})

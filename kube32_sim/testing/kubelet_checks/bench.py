@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from kube32_sim.apimachinery.group_resources import LEASES, NODES, PODS
-from kube32_sim.apimachinery.meta import get_nested
+from kube32_sim.apimachinery.meta import get_name, get_nested
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration
-from kube32_sim.apis.core.node_state import LEASE_NAMESPACE
+from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, get_runs_as
+from kube32_sim.apis.sim.annotations import RUNS_AS
 from kube32_sim.cluster.engine import Engine
 from kube32_sim.cluster.python_api.operations import ClusterOperations
 from kube32_sim.features.request_log import ClientRequest
@@ -112,10 +113,21 @@ class Bench:
         return False
 
     async def expect(self, expected: str, condition: Callable[[], object], seconds: float | None = None) -> bool:
-        """Wait like `poll`, by default for one step's timeout, and remember `expected` for the report of a failure."""
+        """Wait like `poll`, by default for one step's timeout, and remember `expected` for the report of a failure.
+
+        Raises:
+            CheckError: The node has a simulated kubelet, so that no step would show what the script does.
+        """
         seconds = seconds or self.timeout
         self.expected = f"{expected} within {format_duration(seconds)}"
-        return await self.poll(condition, seconds)
+        is_met = await self.poll(condition, seconds)
+        if self.node and get_runs_as(self.node) is not None:
+            self.expected = "the script is its node's only kubelet"
+            raise CheckError(
+                f"node {get_name(self.node)} has the annotation {RUNS_AS}, so a simulated kubelet runs its pods",
+                "register the Node without that annotation",
+            )
+        return is_met
 
     async def wait_for_main_loop(self) -> None:
         """Give the script time to write its Lease twice, so that a result does not depend on a race with its setup."""

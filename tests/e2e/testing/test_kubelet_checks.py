@@ -50,6 +50,7 @@ FLAWS = {
 POLLING_FLAWS = {
     "no-container-status": ("pod", ["kubectl shows READY 0/1; report status.containerStatuses"]),
     "lowercase-true": ("pod", ['the Ready condition of pod default/check is "true"; write "True"']),
+    "adds-runs-as": ("pod", ["has the annotation sim.kube32.io/runs-as, so a simulated kubelet runs its pods"]),
     "first-pod-only": ("pods", ["not Ready; read the whole list"]),
     "reads-1-kib": ("pods", ["read the whole list"]),
     **{f"reads-{size}-kib": ("pods", ["not Ready; read the whole list"]) for size in (2, 3, 4, 8)},
@@ -188,6 +189,15 @@ async def test_kubelet_that_starts_no_pod_fails_once(first, jobs):
     results = await SteppedRunner(["starts-nothing"] * 4, jobs=jobs).run([first, "daemonset", "endpoints", "rejoin"])
     assert [each.result for each in results] == ["Failed", "Skipped", "Skipped", "Passed"]
     assert "is Pending and not Ready; list or watch the node's pods" in results[0].message
+
+
+async def test_script_that_registers_with_runs_as_fails_once_and_passes_nothing():
+    results = await SteppedRunner(["runs-as"] * 3).run(["pod", "job", "endpoints"])
+    assert [each.result for each in results] == ["Failed", "Skipped", "Skipped"]
+    assert results[0].message.startswith(
+        "node shelf has the annotation sim.kube32.io/runs-as, so a simulated kubelet runs its pods; register the Node "
+        "without that annotation"
+    )
 
 
 async def test_no_failure_is_hidden_if_any_check_has_seen_a_pod_start():
