@@ -5,8 +5,10 @@ The log includes reads, and requests that were rejected before they reached the 
 
 from __future__ import annotations
 
+import asyncio
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterable
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -17,16 +19,19 @@ from kube32_sim.apimachinery import paths
 from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.paths import RequestInfo
-from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
+from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.serializer import field_validation, jsontext, negotiation, yamltext
 from kube32_sim.apimachinery.util.warning_headers import parse_warning_headers
 from kube32_sim.apimachinery.warning_log import build_warning_key, get_sending_node
 from kube32_sim.apiserver.endpoints import bodies
-from kube32_sim.apiserver.endpoints.request_context import sanitize_text
+from kube32_sim.apiserver.endpoints.request_context import BufferedRequest, sanitize_text
+from kube32_sim.apiserver.endpoints.responses import BLANK_DATE
 from kube32_sim.features.name_log import NameLog
 
 MAX_REQUESTS = 100_000
 MAX_BODY_BYTES = 64 << 20  # in total
+BODY_WAIT_SECONDS = 0.25  # how long a request waits for its body before it is handled anyway
+LATE_BODY_SECONDS = 10.0  # how long the rest of a body may take after the response
 
 
 @dataclass(slots=True, kw_only=True)
@@ -38,8 +43,9 @@ class ClientRequest:
         resource: The plural name, such as `pods`.
         name: The object's name. For a create, this is the name in the body, or "" if the server generates it.
         uri: The path and the query.
-        body: The request body as a JSON value, whatever its encoding was. None if it is empty or malformed.
-        code: The HTTP status code, or None while the request is open, as a watch is.
+        body: The request body as a JSON value, whatever its encoding was. None if it is empty or malformed, or if the
+            client did not send all of it.
+        code: The HTTP status code. None while the request is open, as a watch is, or if it got no response.
         message: Why the request was rejected, or "".
         warnings: The text of the response's Warning headers.
         time: Unix time on the cluster's clock at which the request arrived.
@@ -69,6 +75,7 @@ class _Entry:
     number: int
     request: ClientRequest
     size: int = 0
+    has_lost_name: bool = False  # A create has ended before its body arrived.
 
 
 class RequestLog:
@@ -80,6 +87,7 @@ class RequestLog:
         latest_activity: The last request that started or ended, apart from streams that stay open and Lease renewals.
         activity_count: Increases whenever `latest_activity` is set.
         in_progress: The number of such requests that have not been answered yet.
+        late_bodies: The number of requests that have been answered, but whose body is still arriving.
         logs_read: The namespace and name of each pod whose log the `logs` method has read, which needs no request.
     """
 
@@ -89,6 +97,7 @@ class RequestLog:
         self.latest_activity: ClientRequest | None = None
         self.activity_count = 0
         self.in_progress = 0
+        self.late_bodies = 0
         self.logs_read: set[tuple[str, str]] = set()
         self._table = table
         self._clock = clock
@@ -101,6 +110,10 @@ class RequestLog:
     def list_requests(self, after: int = 0) -> list[ClientRequest]:
         """Return the requests that arrived after `count` had the value `after`."""
         return [entry.request for entry in self._entries if entry.number > after]
+
+    def list_lost_names(self) -> list[ClientRequest]:
+        """Return the creates whose name is unknown, because they have ended before their body arrived."""
+        return [entry.request for entry in self._entries if entry.has_lost_name]
 
     def clear(self) -> None:
         self._entries.clear()
@@ -119,9 +132,14 @@ class RequestLog:
         return warnings
 
     async def handle(
-        self, handler: Callable[[web.BaseRequest], Awaitable[web.StreamResponse]], request: web.BaseRequest
+        self, handler: Callable[[web.BaseRequest], Awaitable[web.StreamResponse]], request: BufferedRequest
     ) -> web.StreamResponse:
-        """Pass a request to `handler`, and log it with its outcome."""
+        """Pass a request to `handler`, and log it with its outcome.
+
+        Many clients send a body apart from its headers, and the server may refuse a request or reset its connection
+        without reading it. So the body is received first. If it takes too long, the request is handled anyway, and the
+        rest is received after the response.
+        """
         try:
             query = paths.parse_query(request.rel_url.raw_query_string)
             info = paths.parse(request.method, request.rel_url.raw_path, query)
@@ -140,14 +158,19 @@ class RequestLog:
         self.in_progress += is_awaited
         self._open_requests[request.writer] = entry.request
         try:
+            # Such a client sends its body only when the handler asks for it.
+            is_expecting = request.headers.get(hdrs.EXPECT, "").lower() == "100-continue"
+            await self._receive_body(entry, request, info, 0 if is_expecting else BODY_WAIT_SECONDS)
             response = await handler(request)
         finally:
             del self._open_requests[request.writer]
             self.in_progress -= is_awaited
             if is_awaited:
                 self._note_activity(entry.request)
-        await self._record_body(entry, request, info)
+            self._record_body(entry, request, info)
         self._record_response(entry.request, response)
+        if request.can_read_body:
+            await self._receive_late_body(entry, request, info, response)
         return response
 
     def note_sent_warnings(self, writer: AbstractStreamWriter, header_values: Iterable[str]) -> None:
@@ -181,23 +204,42 @@ class RequestLog:
             self.dropped.add((oldest.request.verb, oldest.request.group, oldest.request.resource))
         return entry
 
-    async def _record_body(self, entry: _Entry, request: web.BaseRequest, info: RequestInfo) -> None:
-        # The body of a request that was rejected early may never arrive, so do not wait for it.
-        if not request.body_exists or not request.content.is_eof():
-            return
+    async def _receive_body(self, entry: _Entry, request: BufferedRequest, info: RequestInfo, seconds: float) -> None:
+        """Wait up to `seconds` for the rest of a request's body, and record the body if it is then complete."""
+        if request.can_read_body:
+            with suppress(TimeoutError, ValueError, web.RequestPayloadError):  # The handler reports a malformed body.
+                async with asyncio.timeout(seconds):
+                    await request.receive(MAX_BODY_BYTES)
+        if not request.can_read_body:
+            self._record_body(entry, request, info)
+
+    async def _receive_late_body(
+        self, entry: _Entry, request: BufferedRequest, info: RequestInfo, response: web.StreamResponse
+    ) -> None:
+        """Send the response, and then receive the rest of the body, which aiohttp would discard."""
+        self.late_bodies += 1
         try:
-            data = await request.read()
-            resource_type = paths.resolve(self._table, info).resource_type
-        except (ApiError, web.HTTPException, web.RequestPayloadError):
+            if not response.prepared:
+                response.headers.setdefault(*BLANK_DATE)
+                await response.prepare(request)
+            await response.write_eof()
+            await self._receive_body(entry, request, info, LATE_BODY_SECONDS)
+        finally:
+            self.late_bodies -= 1
+
+    def _record_body(self, entry: _Entry, request: BufferedRequest, info: RequestInfo) -> None:
+        """Record a complete body and the name in it, unless that has been done, or note that the name is lost."""
+        entry.has_lost_name = request.can_read_body and info.verb == "create" and not info.name
+        if request.can_read_body or entry.size or not request.received:
             return
+        entry.size = len(request.received)
         content_type = request.headers.get(hdrs.CONTENT_TYPE, "")
-        body = _decode_request_body(data, content_type, info, resource_type)
+        body = _decode_request_body(bytes(request.received), content_type, info, self._table)
         entry.request.body = body
         if not info.name and isinstance(body, dict) and isinstance(body.get("metadata"), dict):
             entry.request.name = str(body["metadata"].get("name") or "")
             self._names.add((info.group, info.plural), info.namespace, entry.request.name)
         if self._entries and entry.number >= self._entries[0].number:  # The log may have been cleared meanwhile.
-            entry.size = len(data)
             self._body_bytes += entry.size
 
     def _record_response(self, request: ClientRequest, response: web.StreamResponse) -> None:
@@ -213,21 +255,22 @@ class RequestLog:
             self.add_warning(str(request), text, node=get_sending_node(request.resource, request.name))
 
 
-def _decode_request_body(data: bytes, content_type: str, info: RequestInfo, resource_type: ResourceType) -> Any:
-    """Return a request body as a JSON value, or None if it is empty or malformed."""
-    if not data:
-        return None
+def _decode_request_body(data: bytes, content_type: str, info: RequestInfo, table: ResourceTable) -> Any:
+    """Return a request body as a JSON value, or None if it is malformed."""
     try:
         if info.verb == "patch":
             return _decode_patch(data)
-        encoding = negotiation.get_body_encoding(sanitize_text(content_type))
+        encoding = "json"  # The server refuses a body with an unknown Content-Type, but a test can still ask for it.
+        with suppress(ApiError):
+            encoding = negotiation.get_body_encoding(sanitize_text(content_type))
         if encoding == "protobuf" and info.verb in ("create", "update"):
+            resource_type = paths.resolve(table, info).resource_type
             if (subresource := resource_type.get_subresource(info.subresource)) is not None:
                 resource_type = bodies.get_subresource_body_type(resource_type, subresource, data)
             obj, _ = bodies.decode_body(data, encoding, resource_type, field_validation.IGNORE)
             return {"apiVersion": resource_type.api_version, "kind": resource_type.kind, **obj}
         return bodies.decode_untyped(data, encoding)
-    except (ApiError, ValueError):  # The server rejected the malformed body too.
+    except (ApiError, ValueError):  # The server rejects the malformed body too.
         return None
 
 

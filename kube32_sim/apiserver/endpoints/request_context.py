@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import zlib
 from collections.abc import Awaitable, Callable
+from functools import cached_property
 from typing import TYPE_CHECKING, Protocol
 
 from aiohttp import HttpVersion11, hdrs, web
@@ -137,6 +138,25 @@ HandlerFunc = Callable[[RequestContext, str], Awaitable[web.StreamResponse]]
 
 BODY_LIMIT_MARGIN = 1
 """Bytes by which `client_max_size` exceeds the limit. Older aiohttp versions reject a body of exactly that size."""
+
+
+class BufferedRequest(web.BaseRequest):
+    """A request that keeps what has been read of its body, even if that read is cancelled or the body is too large."""
+
+    @cached_property
+    def received(self) -> bytearray:
+        return bytearray()
+
+    async def receive(self, limit: int) -> None:
+        """Read the body into `received`, until it has ended or exceeds `limit` bytes."""
+        while len(self.received) <= limit and self.can_read_body:
+            self.received.extend(await self.content.readany())
+
+    async def read(self) -> bytes:
+        await self.receive(self.client_max_size)
+        if len(self.received) > self.client_max_size:
+            raise web.HTTPRequestEntityTooLarge(max_size=self.client_max_size, actual_size=len(self.received))
+        return bytes(self.received)
 
 
 async def read_body(request: web.BaseRequest) -> bytes:

@@ -19,7 +19,7 @@ from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.clock.timestamps import format_http_date
 from kube32_sim.apimachinery.util.sockets import bind_sockets
 from kube32_sim.apimachinery.util.tasks import yield_to_loop
-from kube32_sim.apiserver.endpoints.request_context import BODY_LIMIT_MARGIN
+from kube32_sim.apiserver.endpoints.request_context import BODY_LIMIT_MARGIN, BufferedRequest
 from kube32_sim.apiserver.filters.security_headers import add_security_headers
 from kube32_sim.apiserver.filters.sent_warnings import log_sent_warnings
 from kube32_sim.apiserver.server.acceptor import Acceptor
@@ -69,7 +69,8 @@ def build_request_factory(handler: ApiHandler, clock: Clock, max_body_bytes: int
         loop = asyncio.get_running_loop()
         writer = HeaderAddingWriter(connection, loop)
         writer.request = message
-        return web.BaseRequest(message, body, connection, writer, task, loop, client_max_size=client_max_size)
+        request_type = web.BaseRequest if handler.observer is None else BufferedRequest
+        return request_type(message, body, connection, writer, task, loop, client_max_size=client_max_size)
 
     return create_request
 

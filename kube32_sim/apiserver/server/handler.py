@@ -41,7 +41,7 @@ from kube32_sim.apiserver.authorization import (
 from kube32_sim.apiserver.endpoints import board_requests
 from kube32_sim.apiserver.endpoints.aggregation import reject_aggregated
 from kube32_sim.apiserver.endpoints.non_resource import NonResourceHandler, has_route
-from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext
+from kube32_sim.apiserver.endpoints.request_context import BufferedRequest, HandlerFunc, RequestContext
 from kube32_sim.apiserver.endpoints.responses import (
     build_error_response,
     build_plain_not_found_response,
@@ -95,7 +95,7 @@ class RequestObserver(Protocol):
     """Observes every request, and the response as the client receives it."""
 
     async def handle(
-        self, handler: Callable[[web.BaseRequest], Awaitable[web.StreamResponse]], request: web.BaseRequest
+        self, handler: Callable[[web.BaseRequest], Awaitable[web.StreamResponse]], request: BufferedRequest
     ) -> web.StreamResponse:
         """Return the response of `handler`."""
 
@@ -224,7 +224,7 @@ class ApiHandler:
         return handler
 
     def __call__(self, request: web.BaseRequest) -> Awaitable[web.StreamResponse]:
-        if self.observer is None:
+        if self.observer is None or not isinstance(request, BufferedRequest):  # It may be older than the observer.
             return self._handle(request)
         return self.observer.handle(self._handle, request)
 
