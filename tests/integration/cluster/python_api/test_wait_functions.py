@@ -35,8 +35,8 @@ def test_second_wait_replaces_a_call_from_a_function() -> None:
         assert cluster.wait_for("node/esp32-node-02", lambda node: node["status"])
 
 
-def is_ready(pod: dict[str, Any]) -> bool:
-    return next(each for each in pod["status"]["conditions"] if each["type"] == "Ready")["status"] == "True"
+def is_ready(obj: dict[str, Any]) -> bool:
+    return next(each for each in obj["status"]["conditions"] if each["type"] == "Ready")["status"] == "True"
 
 
 @pytest.mark.parametrize("reference", ["pod/p", "pods"])
@@ -83,3 +83,7 @@ def test_documented_function_waits_for_a_number_of_pods(kube32: Kube32) -> None:
     kube32.apply(deployment_manifest("web", 3))
     kube32.wait_for("deployment/web", lambda web: web["status"]["readyReplicas"] >= 3)
     assert [pod["status"]["phase"] for pod in kube32.list("pods")] == ["Running"] * 3
+
+
+def test_function_that_finds_its_item_at_once_ends_the_wait(kube32: Kube32) -> None:
+    assert len(kube32.wait_for("nodes", is_ready)) == 2
