@@ -86,7 +86,7 @@ class ContainerExecutor:
                 )
             except Exception as error:
                 log.exception("the exec function failed for %s", shlex.join(command))
-                self._function_error = self._function_error or error
+                self._function_error = error if self._function_error is None else self._function_error
                 raise RemoteCommandError(f"the exec function raised {type(error).__name__}: {error}", 1) from error
             if result is not None:
                 return result

@@ -93,6 +93,8 @@ class ExecFunctionCall:
                 await self._wake.wait()
                 if self._wants_stdin and not self._stdin.done():
                     await self._collect_stdin()
+            if (error := self._result.exception()) is not None:  # `result` ignores an exception that is false.
+                raise error
             return self._result.result()
         finally:
             if not self._stdin.done():

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import pickle
 from pathlib import Path
+from unittest.mock import Mock
 
 import aiohttp
 import pytest
@@ -113,9 +114,9 @@ def test_cluster_that_has_not_started_says_how_to_get_a_handle() -> None:
         Cluster().start()
 
 
-async def _run_command(cluster: AsyncKube32) -> None:
+async def _run_command(cluster: AsyncKube32, error: type[BaseException] = ZeroDivisionError) -> None:
     """Send an exec request whose `on_exec` function raises, and ignore the failure, as code under test may."""
-    await cluster.on_exec(lambda _: str(1 / 0))
+    await cluster.on_exec(Mock(side_effect=error))
     await cluster.apply(POD)
     await cluster.wait_for("pod/led", "condition=Ready")
     path = "/api/v1/namespaces/default/pods/led/exec?command=date&stdout=true"
@@ -134,6 +135,21 @@ async def test_end_of_either_block_raises_the_error_of_an_exec_function() -> Non
             await _run_command(cluster)
     with Cluster(clock="virtual") as original, pytest.raises(ZeroDivisionError), original.copy() as copy:
         await _run_command(copy.aio)
+
+
+class EmptyError(Exception):
+    def __len__(self) -> int:
+        return 0
+
+
+@pytest.mark.logs_exception
+@pytest.mark.parametrize(
+    ("error", "raised"), [(EmptyError, EmptyError), (StopIteration, RuntimeError), (SystemExit, RuntimeError)]
+)
+async def test_no_exception_of_an_exec_function_is_lost(error: type[BaseException], raised: type[Exception]) -> None:
+    with pytest.raises(raised, match="passed to on_exec"):
+        async with Cluster(clock="virtual") as cluster:
+            await _run_command(cluster, error)
 
 
 @pytest.mark.logs_exception
