@@ -67,7 +67,7 @@ def build_components(
     external_kubelets = ExternalKubelets(deps.store, deps.clock, warning_log)
     faked_statuses = FakedStatusHook(
         deps.store,
-        deps.clock,
+        has_local_kubelet=callbacks.has_local_kubelet,
         controllers=profile.controllers,
         own_managers=(CONTROLLER_MANAGER, KUBELET),
         upstream=options.profile_choice.is_upstream,

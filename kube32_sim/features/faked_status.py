@@ -6,20 +6,19 @@ the failure. A wrong warning would be worse than none, so only the fields that a
 
 from __future__ import annotations
 
-from collections.abc import Container
+from collections.abc import Callable, Container
 
 from kube32_controllers.common.job import find_finished_condition, is_managed
+from kube32_controllers.common.node_monitor import is_marked_unknown
 
-from kube32_sim.apimachinery.clock.base import Clock
-from kube32_sim.apimachinery.clock.timestamps import parse_optional_time
 from kube32_sim.apimachinery.group_resources import DAEMONSETS, DEPLOYMENTS, JOBS, LEASES, NODES
-from kube32_sim.apimachinery.meta import find_condition, get_conditions, get_name, get_nested
+from kube32_sim.apimachinery.meta import find_condition, get_annotations, get_conditions, get_name, get_nested
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.command_names import get_sim_command
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, has_simulated_kubelet, reports_free_resources
 from kube32_sim.apis.core.pod.state import is_terminating
-from kube32_sim.apis.sim.annotations import get_node_fault
+from kube32_sim.apis.sim.annotations import TAKEN_OVER, get_node_fault
 from kube32_sim.apiserver.registry.write import KindHook, Write
 from kube32_sim.storage.interface import Store
 
@@ -48,10 +47,16 @@ class FakedStatusHook(KindHook):
     """
 
     def __init__(
-        self, store: Store, clock: Clock, *, controllers: Container[str], own_managers: Container[str], upstream: bool
+        self,
+        store: Store,
+        *,
+        has_local_kubelet: Callable[[str], bool],
+        controllers: Container[str],
+        own_managers: Container[str],
+        upstream: bool,
     ) -> None:
         self._store = store
-        self._clock = clock
+        self._has_local_kubelet = has_local_kubelet
         self._controllers = controllers
         self._own_managers = own_managers
         self._upstream = upstream
@@ -77,7 +82,9 @@ class FakedStatusHook(KindHook):
 
     def _check_node(self, old: JsonObject, new: JsonObject) -> str | None:
         changed = _list_changed_conditions(old, new) if has_simulated_kubelet(new) else []
-        kind = next((kind for kind in ("Ready", "MemoryPressure") if kind in changed), None)
+        # The own kubelet of a node from a snapshot may report its memory just before it takes the node back.
+        kinds = ("Ready",) if TAKEN_OVER in get_annotations(new) else ("Ready", "MemoryPressure")
+        kind = next((kind for kind in kinds if kind in changed), None)
         if kind is None or not self._is_reporting(old) or get_node_fault(new).silences_node:
             return None
         name = get_name(new)
@@ -93,11 +100,12 @@ class FakedStatusHook(KindHook):
         )
 
     def _is_reporting(self, node: JsonObject) -> bool:
-        """Return whether a node's kubelet is alive. It may run in another process, so only its Lease can tell."""
-        lease = self._store.get(LEASES, f"{LEASE_NAMESPACE}/{get_name(node)}")
-        spec = lease.get_object().get("spec", {}) if lease else {}
-        expires_at = (parse_optional_time(spec.get("renewTime")) or 0) + spec.get("leaseDurationSeconds", 0)
-        return expires_at >= self._clock.now() and not get_node_fault(node).silences_node
+        """Return whether the simulated kubelet of a node is alive."""
+        name = get_name(node)
+        # `kube32-sim kubelet` dates its Lease by its own clock, so only the node controller can tell that it has ended.
+        is_monitored = "node-lifecycle" in self._controllers and self._store.get(LEASES, f"{LEASE_NAMESPACE}/{name}")
+        is_silent = is_marked_unknown(node) or get_node_fault(node).silences_node
+        return bool(self._has_local_kubelet(name) or is_monitored) and not is_silent
 
     def _check_workload(self, write: Write, old: JsonObject) -> str | None:
         new = write.obj

@@ -140,8 +140,7 @@ async def update(registry: Registry, request: WriteRequest, obj: JsonObject) -> 
         # The stored metadata is used because a status update would otherwise remove the labels and annotations.
         stored = registry.get(request).copy()
         del stored["metadata"]["resourceVersion"]
-        if request.strict:  # A missing UID shows `--strict` that the client has not sent the whole object.
-            del stored["metadata"]["uid"]
+        del stored["metadata"]["uid"]  # This shows the hooks that the client has not sent an object that it has read.
         obj = stored | {"status": obj.get("status", {})}
     if is_board_lease(request):
         _default_renew_time(registry, obj)

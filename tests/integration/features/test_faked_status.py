@@ -130,11 +130,11 @@ def test_advised_option_makes_the_status_last(profile: str, kind: str) -> None:
         assert fake(cluster, f"{kind}/web", status) == ([], True)
 
 
-@pytest.mark.parametrize("method", ["patch_node_status", "patch_node"])
+@pytest.mark.parametrize("method", ["patch_node_status", "patch_node", "replace_node_status"])
 def test_client_gets_the_warning_and_its_write_is_accepted(kube32: Kube32, api: client.ApiClient, method: str) -> None:
     node = getattr(client.CoreV1Api(api), method)(BOARD, UNREADY)
     assert [each.status for each in node.status.conditions if each.type == "Ready"] == ["False"]
-    assert kube32.requests("patch")[0].warnings == (
+    assert kube32.requests()[0].warnings == (
         f"the simulated kubelet of node {BOARD} will overwrite the condition Ready with its next report; instead, "
         f'inject the fault stopped, with fault("{BOARD}", "stopped") or `kube32-sim faults node {BOARD} stopped`',
     )
@@ -176,19 +176,43 @@ def test_silent_node_keeps_the_status_without_a_warning(kube32: Kube32, fault: s
     assert find_condition(kube32.get(f"node/{BOARD}"), "MemoryPressure")["status"] == "True"
 
 
-@pytest.mark.kube32(clock="virtual")
-@pytest.mark.parametrize(
-    ("spec", "renew_time"), [({}, "2026-01-01T00:00:00.000000Z"), ({"providerID": "kube32-sim://esp32/desk"}, None)]
-)
-def test_node_of_a_script_or_of_a_kubelet_that_has_ended_gets_no_warning(
-    kube32: Kube32, spec: dict[str, str], renew_time: str | None
-) -> None:
-    kube32.create(objects.manifest("Node", "desk", spec=spec, status=condition("Ready", "True")))
+def register_node(cluster: Kube32, **spec: str) -> None:
+    """Register a node as a kubelet in another process does, whose clock is far behind the cluster's."""
+    cluster.create(objects.manifest("Node", "desk", spec=spec, status=condition("Ready", "True")))
     lease = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": "desk"}}
-    lease["spec"] = {"renewTime": renew_time or "2025-12-31T23:00:00.000000Z", "leaseDurationSeconds": 15}
-    kube32.create(lease, namespace="kube-node-lease")
-    kube32.patch("node/desk", UNREADY, subresource="status")
-    assert pop_warnings(kube32) == []
+    lease["spec"] = {"renewTime": "2020-01-01T00:00:00.000000Z", "leaseDurationSeconds": 15}
+    cluster.create(lease, namespace="kube-node-lease")
+
+
+@pytest.mark.kube32(clock="virtual")
+def test_node_of_a_script_gets_no_warning(kube32: Kube32) -> None:
+    register_node(kube32)
+    assert fake(kube32, "node/desk", condition("Ready", "False")) == ([], True)
+
+
+@pytest.mark.parametrize("profile", PROFILES)
+def test_node_of_a_kubelet_process_gets_the_warning_until_it_has_failed(profile: str) -> None:
+    with Cluster(clock="virtual", profile=profile) as cluster:
+        register_node(cluster, providerID="kube32-sim://esp32/desk")
+        assert len(fake(cluster, "node/desk", condition("Ready", "False"))[0]) == 1
+        cluster.advance("2m")
+        assert fake(cluster, "node/desk", condition("Ready", "False"))[0] == []
+
+
+@pytest.mark.kube32(clock="virtual", controllers="*,-node-lifecycle")
+def test_without_a_node_controller_only_a_local_kubelet_is_known_to_report(kube32: Kube32) -> None:
+    register_node(kube32, providerID="kube32-sim://esp32/desk")
+    assert fake(kube32, "node/desk", condition("Ready", "False")) == ([], True)
+    assert len(fake(kube32, f"node/{BOARD}", condition("Ready", "False"))[0]) == 1
+
+
+@pytest.mark.kube32(clock="virtual")
+def test_kubelet_of_a_node_from_a_snapshot_may_report_memory_pressure(kube32: Kube32) -> None:
+    annotations = {"sim.kube32.io/runs-as": "esp32", "sim.kube32.io/taken-over": "running"}
+    kube32.create(objects.with_metadata(objects.manifest("Node", "desk"), annotations=annotations))
+    kube32.advance("1s")
+    assert fake(kube32, "node/desk", condition("MemoryPressure", "True"))[0] == []
+    assert len(fake(kube32, "node/desk", condition("Ready", "False"))[0]) == 1
 
 
 @pytest.mark.parametrize(
