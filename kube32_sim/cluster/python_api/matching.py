@@ -126,7 +126,7 @@ def _diff_lists(expected: Sequence[Any], actual: Sequence[Any], path: str) -> It
             else:
                 yield Difference(item_path, _format_value(item), f"missing; found: {', '.join(by_key) or 'none'}")
         return
-    # Admission appends items of its own, such as the mount of a pod's token. A manifest must still match its object.
+    # Admission appends named items of its own, such as the mount of a pod's token, which its manifest lacks.
     appended = actual[len(expected) :]
     if keys and _index_items(appended, keys[0]).keys().isdisjoint(_index_items(expected, keys[0])):
         actual = actual[: len(expected)]
