@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Awaitable, Callable, Iterable
-from contextlib import suppress
+from collections.abc import Awaitable, Callable, Iterable, Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -75,7 +75,7 @@ class _Entry:
     number: int
     request: ClientRequest
     size: int = 0
-    has_lost_name: bool = False  # A create has ended before its body arrived.
+    is_body_late: bool = False  # The request was handled before all of its body had arrived, and still lacks it.
 
 
 class RequestLog:
@@ -87,7 +87,6 @@ class RequestLog:
         latest_activity: The last request that started or ended, apart from streams that stay open and Lease renewals.
         activity_count: Increases whenever `latest_activity` is set.
         in_progress: The number of such requests that have not been answered yet.
-        late_bodies: The number of requests that have been answered, but whose body is still arriving.
         logs_read: The namespace and name of each pod whose log the `logs` method has read, which needs no request.
     """
 
@@ -97,7 +96,6 @@ class RequestLog:
         self.latest_activity: ClientRequest | None = None
         self.activity_count = 0
         self.in_progress = 0
-        self.late_bodies = 0
         self.logs_read: set[tuple[str, str]] = set()
         self._table = table
         self._clock = clock
@@ -105,15 +103,20 @@ class RequestLog:
         self._entries: deque[_Entry] = deque()
         self._body_bytes = 0
         self._warnings: dict[str, str] = {}  # the first warning with each key
-        self._open_requests: dict[AbstractStreamWriter, ClientRequest] = {}
+        self._open_requests: dict[AbstractStreamWriter, _Entry] = {}
 
     def list_requests(self, after: int = 0) -> list[ClientRequest]:
         """Return the requests that arrived after `count` had the value `after`."""
         return [entry.request for entry in self._entries if entry.number > after]
 
-    def list_lost_names(self) -> list[ClientRequest]:
-        """Return the creates whose name is unknown, because they have ended before their body arrived."""
-        return [entry.request for entry in self._entries if entry.has_lost_name]
+    def list_arriving(self) -> list[ClientRequest]:
+        """Return the requests whose body is late, but may still arrive."""
+        return [entry.request for entry in self._open_requests.values() if entry.is_body_late]
+
+    def list_unnamed(self) -> list[ClientRequest]:
+        """Return the creates whose name is unknown, because their body has not arrived."""
+        late = (entry.request for entry in self._entries if entry.is_body_late)
+        return [request for request in late if request.verb == "create" and not request.name]
 
     def clear(self) -> None:
         self._entries.clear()
@@ -156,27 +159,35 @@ class RequestLog:
         if is_activity:
             self._note_activity(entry.request)
         self.in_progress += is_awaited
-        self._open_requests[request.writer] = entry.request
+        with self._keep_open(entry, request):
+            try:
+                # Such a client sends its body only when the handler asks for it.
+                is_expecting = request.headers.get(hdrs.EXPECT, "").lower() == "100-continue"
+                await self._receive_body(entry, request, info, 0 if is_expecting else BODY_WAIT_SECONDS)
+                response = await handler(request)
+            finally:
+                self.in_progress -= is_awaited
+                if is_awaited:
+                    self._note_activity(entry.request)
+                self._record_body(entry, request, info)
+            self._record_response(entry.request, response)
+            if entry.is_body_late:  # aiohttp would discard the rest of the body.
+                await _send_response(request, response)
+                await self._receive_body(entry, request, info, LATE_BODY_SECONDS)
+        return response
+
+    @contextmanager
+    def _keep_open(self, entry: _Entry, request: BufferedRequest) -> Iterator[None]:
+        self._open_requests[request.writer] = entry
         try:
-            # Such a client sends its body only when the handler asks for it.
-            is_expecting = request.headers.get(hdrs.EXPECT, "").lower() == "100-continue"
-            await self._receive_body(entry, request, info, 0 if is_expecting else BODY_WAIT_SECONDS)
-            response = await handler(request)
+            yield
         finally:
             del self._open_requests[request.writer]
-            self.in_progress -= is_awaited
-            if is_awaited:
-                self._note_activity(entry.request)
-            self._record_body(entry, request, info)
-        self._record_response(entry.request, response)
-        if request.can_read_body:
-            await self._receive_late_body(entry, request, info, response)
-        return response
 
     def note_sent_warnings(self, writer: AbstractStreamWriter, header_values: Iterable[str]) -> None:
         """Record the warnings of a stream when it begins, because it may outlast the test that has opened it."""
-        if (request := self._open_requests.get(writer)) is not None:
-            self._record_warnings(request, header_values)
+        if (entry := self._open_requests.get(writer)) is not None:
+            self._record_warnings(entry.request, header_values)
 
     def _note_activity(self, request: ClientRequest) -> None:
         self.latest_activity = request
@@ -210,27 +221,12 @@ class RequestLog:
             with suppress(TimeoutError, ValueError, web.RequestPayloadError):  # The handler reports a malformed body.
                 async with asyncio.timeout(seconds):
                     await request.receive(MAX_BODY_BYTES)
-        if not request.can_read_body:
-            self._record_body(entry, request, info)
-
-    async def _receive_late_body(
-        self, entry: _Entry, request: BufferedRequest, info: RequestInfo, response: web.StreamResponse
-    ) -> None:
-        """Send the response, and then receive the rest of the body, which aiohttp would discard."""
-        self.late_bodies += 1
-        try:
-            if not response.prepared:
-                response.headers.setdefault(*BLANK_DATE)
-                await response.prepare(request)
-            await response.write_eof()
-            await self._receive_body(entry, request, info, LATE_BODY_SECONDS)
-        finally:
-            self.late_bodies -= 1
+        self._record_body(entry, request, info)
 
     def _record_body(self, entry: _Entry, request: BufferedRequest, info: RequestInfo) -> None:
-        """Record a complete body and the name in it, unless that has been done, or note that the name is lost."""
-        entry.has_lost_name = request.can_read_body and info.verb == "create" and not info.name
-        if request.can_read_body or entry.size or not request.received:
+        """Record a complete body and the name in it, unless that has been done, or note that the body is late."""
+        entry.is_body_late = request.can_read_body
+        if entry.is_body_late or entry.size or not request.received:
             return
         entry.size = len(request.received)
         content_type = request.headers.get(hdrs.CONTENT_TYPE, "")
@@ -253,6 +249,13 @@ class RequestLog:
         request.warnings = parse_warning_headers(header_values)
         for text in request.warnings:
             self.add_warning(str(request), text, node=get_sending_node(request.resource, request.name))
+
+
+async def _send_response(request: web.BaseRequest, response: web.StreamResponse) -> None:
+    if not response.prepared:
+        response.headers.setdefault(*BLANK_DATE)
+        await response.prepare(request)
+    await response.write_eof()
 
 
 def _decode_request_body(data: bytes, content_type: str, info: RequestInfo, table: ResourceTable) -> Any:

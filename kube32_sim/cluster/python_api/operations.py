@@ -76,7 +76,7 @@ Objects = list[JsonObject]
 ClientRequests = list[ClientRequest]
 WaitTarget = str | Mapping[str, Any] | Model | Objects
 FIELD_MANAGER = "kube32-test"
-LATE_BODY_WAIT = 1.0  # real seconds for which `requests` waits for the bodies of requests that were refused early
+LATE_BODY_WAIT = 1.0  # real seconds for which `requests` waits for bodies that are still arriving
 DROPPED_STATUS_WARNING = 'the status in the patch was dropped; send it in a patch of its own, with subresource="status"'
 TERMINATING_POD_WARNING = (
     "assert_object found the phase Running, but the pod is being deleted, and keeps that phase while it is "
@@ -398,8 +398,8 @@ class ClusterOperations:
             namespace: Defaults to all namespaces. It is ignored for cluster-scoped types, such as nodes.
 
         Raises:
-            RuntimeError: The log overflowed and lost matching requests. Or you ask for a name, and a create has
-                ended before its client sent the body, which holds the name.
+            RuntimeError: The log overflowed and lost matching requests. Or you ask for a name, and the body of a
+                create, which holds its name, has not arrived.
         """
         if verb and verb not in VERBS:
             raise UsageValueError(f"invalid verb {verb!r}: must be one of {', '.join(VERBS)}")
@@ -415,18 +415,17 @@ class ClusterOperations:
             )
             return has_type and verb in ("", request_verb)
 
-        request_log = self.engine.log_requests()
-        await poll_real_time(lambda: not request_log.late_bodies, LATE_BODY_WAIT)
-        if any(is_selected(*dropped) for dropped in request_log.dropped):
-            raise RuntimeError("the request log overflowed and lost matching requests; call clear_requests() earlier")
-
         def is_in_scope(request: ClientRequest) -> bool:
             return is_selected(request.verb, request.group, request.resource) and namespace in (None, request.namespace)
 
+        request_log = self.engine.log_requests()
+        await poll_real_time(lambda: not any(map(is_in_scope, request_log.list_arriving())), LATE_BODY_WAIT)
+        if any(is_selected(*dropped) for dropped in request_log.dropped):
+            raise RuntimeError("the request log overflowed and lost matching requests; call clear_requests() earlier")
         name = target.name if target else ""
-        if name and any(is_in_scope(request) for request in request_log.list_lost_names()):
+        if name and any(is_in_scope(request) for request in request_log.list_unnamed()):
             raise RuntimeError(
-                f"cannot tell whether a client tried to create {reference}, because a create ended before its body "
+                f"cannot tell whether a client tried to create {reference}, because the body of a create has not "
                 "arrived; ask for the type instead of a name, or call clear_requests() after that request"
             )
         requests = [each for each in request_log.list_requests() if is_in_scope(each) and name in ("", each.name)]

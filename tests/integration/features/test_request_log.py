@@ -13,7 +13,9 @@ from urllib3.exceptions import HTTPError
 from kube32_sim.apimachinery.serializer import protobuf
 from kube32_sim.features import request_log
 from kube32_sim.testing import Kube32, matching
+from tests.support.handles import get_engine
 from tests.support.objects import config_map_manifest
+from tests.support.waiting import until
 from tests.support.wire import connected, encode_head
 
 PROTOBUF = "application/vnd.kubernetes.protobuf"
@@ -172,9 +174,7 @@ async def test_slow_body_of_an_accepted_create_is_logged(kube32: Kube32, monkeyp
     body = json.dumps(config_map_manifest("slow")).encode()
     async with connected(kube32.port) as connection:
         await connection.send(build_head(body) + body[:10])
-        async with asyncio.timeout(60):
-            while not await kube32.aio.requests("create"):
-                pass
+        await asyncio.to_thread(until, get_engine(kube32).log_requests().list_arriving, "the body is late")
         await connection.send(body[10:])
         assert (await connection.read_response()).status == 201
     assert len(await kube32.aio.requests("create", "configmap/slow")) == 1
@@ -192,3 +192,12 @@ async def test_question_about_a_name_raises_if_a_create_never_sent_its_body(kube
     assert await kube32.aio.requests("create", "pod/a") == []
     await kube32.aio.clear_requests()
     assert await kube32.aio.requests("create", "configmap/a") == []
+
+
+async def test_question_about_a_name_raises_while_a_delayed_create_lacks_its_body(kube32: Kube32) -> None:
+    await kube32.aio.api_fault("create", "configmaps", "slow:10m")
+    async with connected(kube32.port) as connection:
+        await connection.send(build_head(b"{}"))
+        await asyncio.to_thread(until, lambda: get_engine(kube32).faults.injections, "the fault has hit")
+        with pytest.raises(RuntimeError, match="the body of a create has not arrived"):
+            await kube32.aio.requests("create", "configmap/a")
