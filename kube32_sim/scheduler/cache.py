@@ -131,7 +131,6 @@ class NodeInfo:
         constant_indexes: The positions in `Amounts` of the resources from which even a board subtracts no pods.
         changed_pods: The reported usage of the pods that have changed or left since the report included them, by key.
         is_simulated: The simulator runs its kubelet.
-        has_memory_annotation: It reports its free memory as kube32 0.1 does.
     """
 
     node: Node
@@ -140,7 +139,6 @@ class NodeInfo:
     constant_indexes: tuple[int, ...] = ()
     changed_pods: dict[str, Amounts] = field(default_factory=dict)
     is_simulated: bool = False
-    has_memory_annotation: bool = False
 
     def accounts_for(self, pod: PodInfo) -> bool:
         """Return whether the pod's usage is already subtracted from the allocatable amounts that the node reported."""
@@ -374,7 +372,6 @@ class SchedulerCache:
             reports_free_resources(obj),
             indexes,
             is_simulated=has_simulated_kubelet(obj),
-            has_memory_annotation=bool(list_constant_resources(obj)),
         )
         old = self._nodes.get(info.node.name)
         if self.model.remembers_reported_pods and old is not None and info.is_edit_of(old):

@@ -18,7 +18,7 @@ from kube32_controllers.common.preemption import plan_nomination, plan_preemptio
 from kube32_controllers.common.scheduler import build_bind_actions, build_unschedulable_actions
 from kube32_controllers.kube32.scheduler import BoardScheduler
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, parse_time
-from kube32_sim.apimachinery.meta import get_controller_of, get_namespaced_name, get_nested
+from kube32_sim.apimachinery.meta import get_controller_of, get_namespaced_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.annotations import PREEMPTED, Preemption, without_preemption
 from kube32_sim.client import PODS
@@ -101,9 +101,6 @@ class KestrelScheduler(BoardScheduler):
         return info is not None and info.attempt_key not in self._attempt_counts
 
     def sweep(self, lister: Lister, now: float) -> Iterator[str | None]:
-        if len(self.cache.priorities) > 1:
-            # A report that contradicts the charges may be gone by the time that the next urgent pod arrives.
-            self.algorithm.board_memory.refresh()
         self._pass_began_with_victims = bool(self._list_unplaced_victims(now))
         if not self._pass_began_with_victims:
             self._held_until.clear()
@@ -140,11 +137,6 @@ class KestrelScheduler(BoardScheduler):
             started, revision, _ = self.cache.model.load_order(victim)
             return {PREEMPTED: Preemption(get_namespaced_name(pod), parse_time(now), started, revision).format()}
 
-        nominated = get_nested(pod, "status.nominatedNodeName")
-        if nominated in self.cache.table.nodes and nominated != decision.nominated:
-            # A script may have freed less than the charges of the victims. If they return, their charges must not pass
-            # for memory that another eviction could free.
-            self.algorithm.board_memory.distrust(nominated)
         evictions = plan_preemptions(pod, decision, lister, now=now, annotate=build_record)
         if pod["metadata"]["uid"] in self.preemptions and self._frees_board_at_once(decision):
             # Replacements with a `nodeName` bypass the scheduler, so the next ones would arrive before the next pass.

@@ -6,6 +6,8 @@ Pods are filtered by their requests, with four exceptions for the pins and memor
 - A waiting victim is bound only where both fit.
 - A pod that could preempt another takes a board on which its memory fits, if it finds one or can make room.
 - No pod is bound to a board on which it would take a preemptor's memory.
+
+The exceptions for memory apply only to simulated boards.
 """
 
 from __future__ import annotations

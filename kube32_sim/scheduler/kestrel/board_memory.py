@@ -1,10 +1,7 @@
-"""Work out how much memory each board has left for a pod whose charge must fit.
+"""Work out how much memory each simulated board has left for a pod whose charge must fit.
 
-The cache subtracts the charge of every assigned pod. `BoardMemory` corrects the resulting `HeldAmounts` in two cases:
-
-- A pod that waits on a board takes nothing while it is too large to start there, or lacks a ConfigMap or Secret.
-- A board that a script runs may charge less than kube32 does. Its victims would free less than expected, and more
-  and more pods would be evicted. So a board goes by requests if its report contradicts the charges.
+The cache subtracts the charge of every assigned pod. `BoardMemory` corrects the resulting `HeldAmounts`, because a pod
+that waits on a board takes nothing while it is too large to start there, or lacks a ConfigMap or Secret.
 """
 
 from __future__ import annotations
@@ -28,7 +25,6 @@ class BoardMemory:
         self._cache = cache
         self._position = 0
         self._with_blocked_pods: set[str] = set()  # the boards on which some pod cannot start
-        self._charging_less: set[str] = set()
 
     def refresh(self) -> None:
         """Count the boards that have changed since the last call."""
@@ -38,8 +34,6 @@ class BoardMemory:
             self._with_blocked_pods.discard(name)
             if node := table.nodes.get(name):
                 self._count(node)
-            else:
-                self._charging_less.discard(name)
         self._position = table.position
 
     def expect_evictions(self, priority: int) -> None:
@@ -48,11 +42,6 @@ class BoardMemory:
         for name in self._with_blocked_pods:
             if self._cache.bindings.list_pods_in_victim_order(name)[0].spec.priority < priority:
                 self._count(self._cache.table.nodes[name], evicts_below=priority)
-
-    def distrust(self, name: str) -> None:
-        """Go by requests on a board from now on, unless the simulator runs its kubelet."""
-        self._charging_less.add(name)
-        self._cache.table.mark_changed(name)
 
     def avoid_reserved_memory(self, spec: PodSpec) -> PodSpec:
         """Return a spec that avoids the boards on which the pod's charge would take memory from a preemptor."""
@@ -74,43 +63,18 @@ class BoardMemory:
         total = node.capacity[index]  # the report, plus the charges of the pods that it includes
         if total >= UNLIMITED:
             return
-        is_simulated = self._cache.get_node_info(node.name).is_simulated
-        if is_simulated:
-            total += -total % 1024  # The board has a whole number of Ki, and rounds its report down.
+        total += -total % 1024  # The board has a whole number of Ki, and rounds its report down.
+        pods = self._cache.bindings.get_pods_on_node(node.name).values()
         free = list(node.free)
-        if is_simulated or self._confirm_charges(node):
-            pods = self._cache.bindings.get_pods_on_node(node.name).values()
-            free[index] = total - sum(pod.spec.request.amounts[index] for pod in pods)
-            if blocked := self._sum_blocked(node, total, evicts_below):
-                self._with_blocked_pods.add(node.name)
-                free[index] += blocked
-            requested = node.capacity[MEMORY_INDEX] - node.free[MEMORY_INDEX]
-            free[HELD_INDEX.requested_memory] = total - requested
-            if node.capacity[HELD_INDEX.requested_psram] >= UNLIMITED:
-                free[HELD_INDEX.requested_psram] = UNLIMITED
-        else:
-            free[index] = UNLIMITED
-            free[HELD_INDEX.requested_memory] = node.free[MEMORY_INDEX]
-            free[HELD_INDEX.requested_psram] = node.free[PSRAM_INDEX]
+        free[index] = total - sum(pod.spec.request.amounts[index] for pod in pods)
+        if blocked := self._sum_blocked(node, total, evicts_below):
+            self._with_blocked_pods.add(node.name)
+            free[index] += blocked
+        requested = node.capacity[MEMORY_INDEX] - node.free[MEMORY_INDEX]
+        free[HELD_INDEX.requested_memory] = total - requested
         if tuple(free) != node.free:
             node.free = tuple(free)
             self._cache.table.mark_changed(node.name)
-
-    def _confirm_charges(self, node: Node) -> bool:
-        """Return whether the report of a script or a real board agrees with the charges. Remember a contradiction."""
-        info = self._cache.get_node_info(node.name)
-        index = _get_charge_index(node)
-        total = node.capacity[index]
-        pods = self._list_charges(node)
-        if total > node.capacity[HELD_INDEX.memory_capacity]:
-            # While a pod starts or stops, even a board that deducts every charge can seem to have too much memory.
-            if not info.changed_pods and not any(pod.unsettled or pod.terminating for pod, _ in pods):
-                self._charging_less.add(node.name)
-            return False
-        running = sum(charge for pod, charge in pods if not pod.unsettled)
-        # A report that includes none of the running pods says nothing about their charges.
-        is_informative = not running or total > info.node.free[index] or info.has_memory_annotation
-        return is_informative and running <= total and node.name not in self._charging_less
 
     def _sum_blocked(self, node: Node, total: int, evicts_below: float) -> int:
         """Return the charges of the pods that will stay on a board with `total` bytes, but cannot start there."""
@@ -135,16 +99,18 @@ class BoardMemory:
 
 
 def frees_more_than_requested(pod: Pod) -> bool:
-    """Return whether evicting a bound pod may raise the memory or PSRAM of its board by more than its requests."""
+    """Return whether evicting a bound pod may raise the memory or PSRAM of its board by more than its requests.
+
+    That can happen on any board, even if the scheduler counts only requests there.
+    """
     assert pod.node is not None
-    index = _get_charge_index(pod.node)
     amounts = pod.spec.request.amounts
-    counts_charges = pod.node.free[index] <= pod.node.capacity[HELD_INDEX.memory_capacity] < UNLIMITED
-    return counts_charges and (amounts[index] != amounts[MEMORY_INDEX] or amounts[PSRAM_INDEX] > 0)
+    is_board = pod.node.capacity[HELD_INDEX.memory_capacity] < UNLIMITED
+    return is_board and (amounts[HELD_INDEX.memory] != amounts[MEMORY_INDEX] or amounts[PSRAM_INDEX] > 0)
 
 
 def _get_charge_index(node: Node) -> int:
-    """Return the position of the amount that a node charges. A Linux node has an unlimited amount there."""
+    """Return the position of the amount that a node charges. That amount is unlimited if the node goes by requests."""
     return HELD_INDEX.memory if node.capacity[HELD_INDEX.memory] < UNLIMITED else HELD_INDEX.pooled_memory
 
 

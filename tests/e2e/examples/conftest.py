@@ -1,12 +1,15 @@
 """Fixtures for the example kubelets."""
 
+import runpy
 import subprocess
 from contextlib import ExitStack
+from http.client import HTTPConnection
 
 import pytest
 
-from tests.e2e.examples.helpers import HEAP, SOURCE
+from tests.e2e.examples.helpers import CALL_METHODS, HEAP, SOURCE, build_proxy
 from tests.support.programs import MICROPYTHON
+from tests.support.servers import CLONE
 from tests.support.waiting import WAIT_TIMEOUT
 
 
@@ -28,3 +31,18 @@ def start_script(tmp_path):
 
     with ExitStack() as cleanup:
         yield start
+
+
+@pytest.fixture(params=["cpython", pytest.param("micropython", marks=pytest.mark.slow)])
+def connect_kubelet(request, start_script):
+    """Return a function that creates one of the two example kubelets for a server. Its node is named desk."""
+
+    def connect(server):
+        if request.param == "micropython":
+            return build_proxy(start_script(server, CALL_METHODS))
+        kubelet = runpy.run_path(str(CLONE / "examples/esp32_kubelet.py"))["Kubelet"](server, "desk")
+        # A loaded machine must not make a request time out.
+        kubelet.send.__globals__["HTTPConnection"] = lambda host, timeout: HTTPConnection(host, timeout=WAIT_TIMEOUT)
+        return kubelet
+
+    return connect

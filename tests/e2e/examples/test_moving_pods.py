@@ -3,9 +3,7 @@
 A script raises an error if the server refuses one of its reports, which fails the test.
 """
 
-import runpy
 from contextlib import ExitStack
-from http.client import HTTPConnection
 
 import pytest
 
@@ -14,12 +12,9 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import get_name, is_condition_true
 from kube32_sim.apis.sim.annotations import FAULT, RUNS_AS
 from kube32_sim.client import NODES, PODS
-from tests.e2e.examples.helpers import CALL_METHODS, build_proxy
 from tests.support.fleets import described_node
 from tests.support.handles import BlockingClient
 from tests.support.objects import sized_deployment
-from tests.support.servers import CLONE
-from tests.support.waiting import WAIT_TIMEOUT
 
 SCRIPT_ADDRESS = "192.168.4.2"
 SCRIPT_FIELDS = {"phase", "conditions", "containerStatuses", "hostIP", "podIP", "podIPs", "qosClass"}
@@ -87,20 +82,12 @@ class MixedCluster:
         raise AssertionError(f"no pod became Ready on {name}: {pods}")
 
 
-@pytest.fixture(params=["cpython", pytest.param("micropython", marks=pytest.mark.slow)])
-def mixed(request, start_script, tmp_path, monkeypatch):
-    def connect(server):
-        if request.param == "micropython":
-            return build_proxy(start_script(server, CALL_METHODS))
-        kubelet = runpy.run_path(str(CLONE / "examples/esp32_kubelet.py"))["Kubelet"](server, "desk")
-        # A loaded machine must not make a request time out.
-        kubelet.send.__globals__["HTTPConnection"] = lambda host, timeout: HTTPConnection(host, timeout=WAIT_TIMEOUT)
-        return kubelet
-
+@pytest.fixture
+def mixed(connect_kubelet, tmp_path, monkeypatch):
     # Generating a key would take much of each test's time, and no test here signs a token.
     monkeypatch.setattr("kube32_sim.cluster.credentials.generate_key_pem", bytes)
     with ExitStack() as cleanup:
-        yield MixedCluster(connect, cleanup, f"sqlite:{tmp_path}/state.db")
+        yield MixedCluster(connect_kubelet, cleanup, f"sqlite:{tmp_path}/state.db")
 
 
 @pytest.mark.parametrize("restarts", [False, pytest.param(True, marks=pytest.mark.slow)], ids=["running", "restarted"])

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from contextlib import closing
 from dataclasses import dataclass
 
 import pytest
@@ -14,8 +15,11 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apis.kube32.memory import compute_charge
 from kube32_sim.testing import Kube32
+from tests.integration.features.preview.exports import write_export
 from tests.integration.features.preview.helpers import machine
 from tests.integration.scheduler.board_memory import PRIORITY_CLASSES, URGENT, build_pod, list_victims, replicate
+from tests.support import objects
+from tests.support.http import Http
 
 MEMORY = 256 << 10
 
@@ -78,8 +82,10 @@ def cluster() -> Iterator[Kube32]:
 @pytest.mark.parametrize(
     ("deduct", "replicas", "memory", "urgent", "evictions"),
     [
-        (deduct_charge, 4, "20/60", "60", 1),
-        (deduct_charge, 4, "60", "8/120", 2),
+        (deduct_charge, 4, "20/60", "60", 3),
+        (deduct_charge, 4, "60", "8/120", 0),
+        (deduct_request, 4, "50", "", 0),
+        (deduct_request, 4, "60", "32/512", 1),
         (deduct_request, 4, "60/60", "100/100", 2),
         (deduct_request, 12, "20/60", "60", 3),
         (deduct_request, 4, "60/100", "100", 2),
@@ -90,7 +96,7 @@ def cluster() -> Iterator[Kube32]:
         (None, 10, "", "16", 0),
     ],
 )
-def test_urgent_pod_runs_after_the_evictions_that_the_script_needs(
+def test_urgent_pod_runs_after_the_evictions_that_its_request_needs(
     cluster, capacity, deduct, replicas, memory, urgent, evictions
 ):
     Script(cluster, deduct, capacity).run(
@@ -105,19 +111,18 @@ def test_pod_that_is_larger_than_the_board_evicts_nothing(cluster):
     assert list_victims(cluster.events()) == []
 
 
-def test_eviction_that_freed_nothing_is_not_repeated(cluster):
-    """The charges add up to less than this board's capacity, so only an eviction shows that it deducts none."""
+def test_pod_without_a_request_is_not_evicted_for_its_memory(cluster):
     script = Script(cluster, deduct_request, "512Ki")
     script.run(build_pod("peer", "200", URGENT), replicate(build_pod("low"), 1), build_pod("urgent", "100", URGENT))
-    assert len(list_victims(cluster.events())) == 1
+    assert list_victims(cluster.events()) == []
 
 
-def test_board_that_has_charged_less_once_goes_by_requests_from_then_on(cluster):
+def test_urgent_pods_without_resources_evict_nothing(cluster):
     script = Script(cluster, deduct_request)
     script.run(replicate(build_pod("low", "100"), 2), build_pod("first", "", URGENT))
     cluster.delete("pod/first", grace_period=0)
     script.run(build_pod("small", "1"), build_pod("second", "", URGENT))
-    assert len(list_victims(cluster.events())) == 1
+    assert list_victims(cluster.events()) == []
 
 
 def test_board_that_reports_none_of_its_pods_goes_by_requests(cluster):
@@ -125,3 +130,56 @@ def test_board_that_reports_none_of_its_pods_goes_by_requests(cluster):
     Script(cluster, None).run(peers, build_pod("low", "120/120"), build_pod("urgent", "150/150", URGENT))
     assert cluster.get("pod/urgent")["status"]["phase"] == "Running"
     assert list_victims(cluster.events()) == ["low"]
+
+
+@pytest.mark.parametrize("others", [[], [objects.config_map_manifest("no-shortcut")]], ids=["shortcut", "copy"])
+@pytest.mark.parametrize("source", ["live", "export"])
+@pytest.mark.parametrize(("memory", "urgent", "evictions"), [("50", "", 0), ("60", "32/512", 1), ("60", "8/120", 0)])
+def test_preview_names_as_many_victims_as_the_cluster_evicts(
+    cluster, run_cli, tmp_path, memory, urgent, evictions, source, others
+):
+    script = Script(cluster, deduct_request)
+    script.run(*(build_pod(name, memory) for name in "abcd"))
+    options = ["--server", cluster.url]
+    if source == "export":
+        exported = [*PRIORITY_CLASSES, *cluster.list("nodes"), *cluster.list("pods")]
+        options = ["--profile", "kestrel", "--nodes", write_export(tmp_path / "export.json", exported)]
+    pod = build_pod("urgent", urgent, URGENT)
+    result = run_cli("preview", *options, "-f", write_export(tmp_path / "new.json", [pod, *others]), "-o", "json")
+    (placement,) = result.json()["status"]["placements"]
+    script.run(pod)
+    assert len(list_victims(cluster.events())) == evictions
+    assert len(placement.get("victims", ())) == evictions
+    assert placement["node"] == "board"
+
+
+@pytest.fixture
+def taken_over(cluster, run_cli, tmp_path) -> Iterator[Kube32]:
+    """Yield a cluster that has loaded a snapshot of a script's board with four pods of 50Ki, and simulates it."""
+    Script(cluster, deduct_request).run(*(build_pod(name, "50") for name in "abcd"))
+    path = tmp_path / "saved.jsonl"
+    assert run_cli("snapshot", "save", path, "--server", cluster.url).exit_code == 0
+    with Cluster(profile="kestrel", clock="virtual", nodes=0) as second:
+        assert run_cli("snapshot", "load", path, "--on-conflict", "skip", "--server", second.url).exit_code == 0
+        second.advance("11s")
+        yield second
+
+
+def test_charges_count_on_a_board_that_was_taken_over(taken_over, run_cli, tmp_path):
+    pod = build_pod("urgent", "", URGENT)
+    path = write_export(tmp_path / "new.json", [pod])
+    (placement,) = run_cli("preview", "--server", taken_over.url, "-f", path, "-o", "json").json()["status"][
+        "placements"
+    ]
+    assert [victim["pod"] for victim in placement["victims"]] == ["default/d"]
+    taken_over.create(pod)
+    taken_over.advance("11s")
+    assert list_victims(taken_over.events()) == ["d"]
+    assert taken_over.get("pod/urgent")["status"]["phase"] == "Running"
+
+
+def test_board_that_was_given_back_goes_by_requests(taken_over):
+    lease = {"metadata": {"name": "board"}, "spec": {"holderIdentity": "board", "leaseDurationSeconds": 15}}
+    with closing(Http(taken_over.url)) as http:
+        http.request("PUT", "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/board", lease)
+    assert taken_over.create(build_pod("urgent", "", URGENT))["spec"]["nodeName"] == "board"

@@ -116,8 +116,7 @@ def load_kestrel(state: ClusterState, candidates: Sequence[CandidatePod], transl
                 reason = UNCOUNTABLE_REASON.format(f"{format_namespaced_name(pod.obj)}: {problem.field}")
                 nodes[host.name] = replace(host, unschedulable_reason=host.unschedulable_reason or reason)
     for node in nodes.values():
-        is_simulated = node.name in boards and has_simulated_kubelet(boards[node.name])
-        algorithm.cache.set_node(NodeInfo(node, is_simulated=is_simulated))
+        algorithm.cache.set_node(NodeInfo(node))
     existing = list(_assume_bound_pods(algorithm.cache, bound, state.nodes))
     rules = KubeletRules(loads_modules=state.is_strict, firmware=state.firmware)
     return DryRunScheduler(algorithm, warnings, lambda: existing, boards, rules=rules)

@@ -3,6 +3,8 @@
 The filters count requests. But a board also deducts the pins that a pod names and those of its buses, and it charges a
 pod its memory limit. So nodes and pods have the `HeldAmounts` after their resources. They are checked only for the pods
 that `kube32_sim.scheduler.kestrel.algorithm` lists.
+
+Charges count only on simulated boards. Any other board goes by requests, because we cannot know what a script charges.
 """
 
 from __future__ import annotations
@@ -15,7 +17,7 @@ import orjson
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.node_state import get_node_type_name, reports_free_resources
+from kube32_sim.apis.core.node_state import get_node_type_name, has_simulated_kubelet, reports_free_resources
 from kube32_sim.apis.kube32.memory import compute_charge
 from kube32_sim.apis.kube32.peripherals import GPIO, PERIPHERALS, PSRAM
 from kube32_sim.apis.kube32.pin_annotations import parse_number
@@ -32,12 +34,13 @@ class HeldAmounts(NamedTuple):
         pins: All the pins of a pod, out of those that its board reports as free.
         requested_pins: A pod's `esp32.io/gpio`, out of its node's total. This limits what victims can free on a board
             whose kubelet deducts fewer pins than kube32's does.
-        memory: A pod's charge on a board whose PSRAM is separate.
-        pooled_memory: A pod's charge on any other board.
+        memory: A pod's charge on a simulated board whose PSRAM is separate.
+        pooled_memory: A pod's charge on any other simulated board.
         requested_memory: A pod's request, out of its node's total. This replaces the memory filter in a preemption,
             because that filter starts from a board's report, which still includes the limits of the victims.
         requested_psram: The same for PSRAM, unless `pooled_memory` covers it.
-        memory_capacity: A board's capacity, which no eviction can raise. Pods take nothing from this amount.
+        memory_capacity: A board's capacity, which no eviction can raise. Pods take nothing from this amount. It limits
+            what victims can free on a board whose kubelet deducts less than their requests.
     """
 
     pins: int
@@ -64,7 +67,8 @@ def count_node_amounts(node: JsonObject, *, free: Amounts, capacity: Amounts) ->
     """Return a node's held amounts. `free` has the `FILTERED_RESOURCES`, and `capacity` has kube32's resources."""
     memory, psram = free[MEMORY_INDEX], free[PSRAM_INDEX]
     total = index_amounts_by_name(capacity)
-    charges_memory = reports_free_resources(node) and total["memory"] > 0
+    is_board = reports_free_resources(node) and total["memory"] > 0
+    charges_memory = is_board and has_simulated_kubelet(node)
     has_equal_amounts = memory == psram and total["memory"] == total[PSRAM]
     shares_pool = charges_memory and has_equal_amounts and _may_share_pool(node)
     has_one_pool = shares_pool or not total[PSRAM]
@@ -74,7 +78,7 @@ def count_node_amounts(node: JsonObject, *, free: Amounts, capacity: Amounts) ->
         pooled_memory=memory if charges_memory and has_one_pool else UNLIMITED,
         requested_memory=memory,
         requested_psram=UNLIMITED if shares_pool else psram,
-        memory_capacity=max(memory, total["memory"]) if charges_memory else UNLIMITED,
+        memory_capacity=max(memory, total["memory"]) if is_board else UNLIMITED,
     )
 
 
