@@ -10,6 +10,7 @@ from itertools import count
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.sim.annotations import RUNS_AS
 from kube32_sim.scheduler.interface import SchedulingAlgorithm
 from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
 from tests.integration.features.preview.translated import node_object, pod_from_kestrel
@@ -39,6 +40,8 @@ class Churn:
             node["spec"]["providerID"] = f"kube32-sim://linux/{name}"
         if self.rng.random() < 0.2:
             del node["metadata"]["labels"]["topology.kubernetes.io/zone"]
+        if name != "n0":  # A small node is a board, and charges count only on a simulated one.
+            node["metadata"]["annotations"] = {RUNS_AS: "{}"}
         self.nodes[name] = node, next(self.revisions)
         self.cache.put_node(*self.nodes[name])
 
