@@ -42,7 +42,7 @@ class KestrelScheduler(BoardScheduler):
 
     def __init__(self, algorithm: SchedulingAlgorithm, interval: float = 1.0) -> None:
         super().__init__(algorithm, interval)
-        self._chosen_victims: dict[str, tuple[str, ...]] = {}  # by the key of a new pod, until a pass evicts them
+        self._chosen_victims: dict[str, tuple[str, ...]] = {}  # by the key of a new pod, until a pass first tries it
         self._held_until: dict[str, float] = {}  # Unix times, by the UID of a pod that waits for victims
         self._pass_began_with_victims = False
 
@@ -53,7 +53,7 @@ class KestrelScheduler(BoardScheduler):
 
     def _schedule_new_pod(self, pod: JsonObject, info: PodInfo, now: str) -> Decision:
         """Decide as usual, but keep a new pod out of the room that a victim will need."""
-        self._chosen_victims = {key: keys for key, keys in self._chosen_victims.items() if self._is_about_to_evict(key)}
+        self._chosen_victims = {key: keys for key, keys in self._chosen_victims.items() if self._is_nominated(key)}
         decision = self.algorithm.schedule(info)
         if decision.victims:
             self._chosen_victims[get_namespaced_name(pod)] = decision.victims
@@ -86,7 +86,7 @@ class KestrelScheduler(BoardScheduler):
         They are in the order in which they will be tried.
         """
         unplaced: dict[str, PodInfo] = {}
-        for preemptor in filter(self._is_about_to_evict, self._chosen_victims):
+        for preemptor in filter(self._is_nominated, self._chosen_victims):
             chosen = filter(None, map(self.cache.pods.get, self._chosen_victims[preemptor]))
             unplaced |= {victim.key: victim for victim in chosen if victim.node and not victim.has_controller}
         for key, victim in self.cache.victims.items():
@@ -95,10 +95,10 @@ class KestrelScheduler(BoardScheduler):
                 unplaced[key] = victim
         return sorted(unplaced.values(), key=lambda victim: (-victim.requirements.spec.priority, victim.seq))
 
-    def _is_about_to_evict(self, key: str) -> bool:
-        """Return whether a pod that was nominated at its creation still waits for its first pass."""
+    def _is_nominated(self, key: str) -> bool:
+        """Return whether a pod still has a nomination. It can lose that, or be deleted or bound, before any pass."""
         info = self.cache.waiting.get(key)
-        return info is not None and info.attempt_key not in self._attempt_counts
+        return info is not None and bool(info.nominated)
 
     def sweep(self, lister: Lister, now: float) -> Iterator[str | None]:
         self._pass_began_with_victims = bool(self._list_unplaced_victims(now))
@@ -128,6 +128,11 @@ class KestrelScheduler(BoardScheduler):
         if info.is_newly_requeued:
             return any(victim.terminating for victim in victims)
         return bool(victims) or self._pass_began_with_victims
+
+    def _try_pending_pod(self, pod: JsonObject, info: PodInfo, lister: Lister, now: float) -> ReconcileResult:
+        # This attempt decides anew. The earlier choice must not return if the pod is ever nominated again.
+        self._chosen_victims.pop(info.key, None)
+        return super()._try_pending_pod(pod, info, lister, now)
 
     def _plan_failure(self, pod: JsonObject, decision: Decision, lister: Lister, now: str) -> tuple[Action, ...]:
         def build_record(victim: JsonObject) -> dict[str, str]:

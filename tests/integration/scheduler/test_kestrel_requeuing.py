@@ -15,6 +15,7 @@ from kube32_sim.apis.sim.annotations import PREEMPTED
 from kube32_sim.testing import Kube32
 from tests.integration.features.preview.exports import write_export
 from tests.integration.features.preview.helpers import machine
+from tests.integration.scheduler import board_memory
 from tests.integration.scheduler.harness import HOSTNAME, ZONE, affinity_spec, scheduling_message
 from tests.support import objects
 from tests.support.explanations import explain
@@ -325,6 +326,55 @@ def test_victim_on_a_silent_node_holds_other_pods_back_only_for_a_while(preempti
     assert get_places(preempting)["late"] == "Pending"
     preempting.advance("15s")
     assert get_places(preempting)["late"] == "linux-1"
+
+
+def fail_node_of(cluster: Kube32, name: str) -> None:
+    """Stop the node of a pod, and wait until 11 seconds after the pod's eviction."""
+    node = get_places(cluster)[name]
+    cluster.fault(node, "stopped")
+    cluster.wait_for(f"pod/{name}", lambda pod: pod["spec"].get("nodeName") != node, timeout="7m")
+    cluster.advance("11s")
+
+
+def test_former_preemptor_is_not_held_back_after_its_board_has_failed(open_cluster, run_cli) -> None:
+    cluster = open_cluster(nodes="esp32=3")
+    cluster.apply([board_memory.build_pod(name, "60") for name in "abc"])
+    start(cluster, board_memory.build_pod("urgent", "150", 100))
+    assert get_places(cluster) == {"a": "esp32-1", "b": "esp32-1", "c": "esp32-2", "urgent": "esp32-0"}
+    assert run_cli("preview", "--server", cluster.url, "--survive", "node").exit_code == 0
+    fail_node_of(cluster, "urgent")
+    assert get_places(cluster)["urgent"] == "esp32-2"
+
+
+@pytest.mark.parametrize("is_bound_by_client", [False, True])
+def test_pod_that_was_bound_before_it_evicted_is_not_held_back_later(open_cluster, is_bound_by_client: bool) -> None:
+    cluster = open_cluster(nodes="linux=3")
+    start(cluster, build_pod("a", "3"), build_pod("b", "3", 10), build_pod("c", "3", 10))
+    assert cluster.create(build_pod("urgent", "3", 100))["status"]["nominatedNodeName"] == "linux-0"
+    cluster.delete("pod/c", grace_period=0)
+    if is_bound_by_client:
+        with closing(Http(cluster.url)) as http:
+            binding = {"metadata": {"name": "urgent"}, "target": {"kind": "Node", "name": "linux-2"}}
+            http.post("/api/v1/namespaces/default/pods/urgent/binding", binding)
+    cluster.advance("11s")
+    assert get_places(cluster) == {"a": "linux-0", "b": "linux-1", "urgent": "linux-2"}
+    fail_node_of(cluster, "urgent")
+    assert get_places(cluster) == {"a": "Pending", "b": "linux-1", "urgent": "linux-0"}
+
+
+def test_victim_of_an_earlier_preemption_holds_no_pod_back_during_the_next(open_cluster) -> None:
+    """The second victim, `slow`, has a controller, so no pod has to wait until it has stopped."""
+    cluster = open_cluster(nodes="linux=3")
+    start(cluster, build_pod("old", "1500m"), build_pod("waiting", "500m", nodeSelector={"disk": "ssd"}))
+    start(cluster, build_pod("peer", "2", 100, on="linux-1"))
+    start(cluster, board_memory.replicate(build_pod("slow", "3", 10, on="linux-2", fields=SLOW_TO_STOP), 1))
+    start(cluster, build_pod("urgent", "3", 100))
+    assert get_places(cluster)["old"] == "linux-1"
+    fail_node_of(cluster, "urgent")
+    cluster.patch("node/linux-1", {"metadata": {"labels": {"disk": "ssd"}}})
+    cluster.advance("2s")
+    assert cluster.get("pod/urgent")["status"]["nominatedNodeName"] == "linux-2"
+    assert cluster.get("pod/waiting")["spec"].get("nodeName") == "linux-1"
 
 
 # What survives a restart and a snapshot
