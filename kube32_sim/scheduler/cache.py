@@ -65,7 +65,7 @@ class PodRequirements:
     ordinary_spec: PodSpec | None = None
 
 
-@dataclass(slots=True)
+@dataclass(slots=True, kw_only=True)
 class PodInfo:
     """One revision of a pod.
 
@@ -217,7 +217,10 @@ def _lacks_config(status: JsonObject) -> bool:
 
 
 class SchedulerCache:
-    """Cluster state for scheduling. Attributes are read-only for callers.
+    """Cluster state for scheduling. Attributes are read-only for callers, with one exception.
+
+    Kestrel's `BoardMemory` overwrites the held memory in `node.free` of the simulated boards in `table`. It derives
+    those amounts from the pods on demand, so its writes do not increase `position`, and a rollback does not undo them.
 
     Attributes:
         table: Nodes with their remaining resources.
@@ -460,21 +463,21 @@ class SchedulerCache:
         requirements = self.model.read_pod(obj, previous if same_spec else None)
         arrival = previous.order[2] if previous else next(self._sequence)
         return PodInfo(
-            get_namespaced_name(obj) if "name" in metadata else "",
-            metadata.get("uid", ""),
-            (-requirements.spec.priority, metadata.get("creationTimestamp", ""), arrival),
-            generation,
-            revision,
-            (obj.get("spec") or {}).get("nodeName") or "",
-            (status.get("nominatedNodeName") or "") if pending and self.model.policy.preemption else "",
-            requirements,
-            is_pending_or_waiting(status),
-            pending,
-            "deletionTimestamp" in metadata,
-            get_scheduled_condition(obj).get("message", "") if pending else "",
-            str(status.get("startTime") or ""),
-            get_controller_of(obj) is not None,
-            get_preemption(obj) if self.model.requeues_victims else None,
+            key=get_namespaced_name(obj) if "name" in metadata else "",
+            uid=metadata.get("uid", ""),
+            order=(-requirements.spec.priority, metadata.get("creationTimestamp", ""), arrival),
+            generation=generation,
+            revision=revision,
+            node=(obj.get("spec") or {}).get("nodeName") or "",
+            nominated=(status.get("nominatedNodeName") or "") if pending and self.model.policy.preemption else "",
+            requirements=requirements,
+            unsettled=is_pending_or_waiting(status),
+            pending=pending,
+            terminating="deletionTimestamp" in metadata,
+            message=get_scheduled_condition(obj).get("message", "") if pending else "",
+            started=str(status.get("startTime") or ""),
+            has_controller=get_controller_of(obj) is not None,
+            preemption=get_preemption(obj) if self.model.requeues_victims else None,
             lacks_config=self.model.counts_charges and _lacks_config(status),
         )
 

@@ -102,6 +102,10 @@ class SchedulingAlgorithm(ABC):
     def list_shortages(self, spec: PodSpec) -> dict[str, list[str]]:
         """Map each node that rejects the pod for lack of resources to the names of those resources."""
 
+    def get_charge(self, spec: PodSpec, node: Node) -> int | None:
+        """Return the bytes that a preemption counts for a pod on a node, or None if it counts the pod's request."""
+        return None
+
     def find_unsupported_reason(self, pod: PodInfo) -> str:
         """Return why the algorithm cannot evaluate a pod on any node, or "" if it can."""
         return ""

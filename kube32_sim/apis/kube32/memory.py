@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import NamedTuple
+from typing import Final, Literal, NamedTuple
 
 from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.types import JsonObject
@@ -17,6 +17,11 @@ RUNTIME_OVERHEAD = 20 * 1024
 kube32's `docs/benchmarks.md` measures 20,072, 23,536 and 25,400 bytes for three 3 KiB pods on a cardputer. That is a
 mean overhead of 19.5 KiB. A 24 KiB pod takes 42,976 bytes.
 """
+
+Overhead = int | Literal["from spec"]
+"""What boards add to a pod's charge: the same number of bytes for every pod, or `OVERHEAD_FROM_SPEC`."""
+OVERHEAD_FROM_SPEC: Final = "from spec"
+"""Boards add each pod's own `spec.overhead.memory`."""
 
 _RUNTIME_STRUCTURES = 1168
 _CODE_PAGE = 4076  # bytes of compiled code that share one header
@@ -35,17 +40,17 @@ class Charge(NamedTuple):
     pooled: int
 
 
-def compute_charge(spec: JsonObject, overhead: int | None) -> Charge:
+def compute_charge(spec: JsonObject, overhead: Overhead) -> Charge:
     """Return what a board charges for a pod spec. `overhead` is a result of `select_overhead`."""
     memory, psram = read_linear_memory(spec.get("containers") or ())
-    extra = read_overhead(spec) if overhead is None else overhead
+    extra = read_overhead(spec) if overhead == OVERHEAD_FROM_SPEC else overhead
     return Charge(memory + extra, psram, max(memory, psram) + extra)
 
 
-def select_overhead(*, is_in_spec: bool, strict: bool) -> int | None:
-    """Return the bytes that boards add to every pod's charge, or None if they add the pod's `spec.overhead`."""
+def select_overhead(*, is_in_spec: bool, strict: bool) -> Overhead:
+    """Return what boards add to a pod's charge. `is_in_spec` means that their firmware sets `spec.overhead`."""
     if is_in_spec:
-        return None
+        return OVERHEAD_FROM_SPEC
     return RUNTIME_OVERHEAD if strict else 0
 
 

@@ -5,7 +5,6 @@ from collections.abc import Iterator
 from kube32_sim.apimachinery.meta import get_namespaced_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_names, pluralize
-from kube32_sim.apis.kube32.memory import compute_charge
 from kube32_sim.features.amounts import format_quantity
 from kube32_sim.scheduler.cache import PodInfo
 from kube32_sim.scheduler.interface import Decision, SchedulingAlgorithm
@@ -41,21 +40,25 @@ def describe_priority(algorithm: SchedulingAlgorithm, pod: JsonObject, *, may_na
         obstacle = "no pod on a node has a lower priority"
     else:
         obstacle = "it would fit on no node even if pods of a lower priority were evicted"
-        if algorithm.model.counts_charges:
-            obstacle += _describe_charge(algorithm, info, pod)
+        obstacle += _describe_charge(algorithm, info)
     yield f"the pod's priority of {priority} cannot make room by preemption: {obstacle}"
 
 
-def _describe_charge(algorithm: SchedulingAlgorithm, info: PodInfo, pod: JsonObject) -> str:
-    """Return a clause if a board lacks memory for a pod, and would charge it more memory than it requests."""
+def _describe_charge(algorithm: SchedulingAlgorithm, info: PodInfo) -> str:
+    """Return a clause if a board lacks memory for a pod, and a preemption there counts more than the pod requests.
+
+    If the charges of such boards differ, because only some have separate PSRAM, the clause names the lowest.
+    """
     spec = info.requirements.spec
-    charge = compute_charge(pod["spec"], overhead=None).memory
-    exceeds_request = charge > spec.request.amounts[algorithm.model.resources.index("memory")]
     full = (name for name, resources in algorithm.list_shortages(spec).items() if "memory" in resources)
-    if not exceeds_request or not any(map(algorithm.cache.is_board, full)):
+    charges = (algorithm.get_charge(spec, algorithm.cache.table.nodes[name]) for name in full)
+    charge = min(filter(None, charges), default=None)
+    if charge is None or charge <= spec.request.amounts[algorithm.model.resources.index("memory")]:
         return ""
-    amount = format_quantity("memory", charge)
-    return f"; a preemption counts the {amount} that a board charges, based on the pod's memory limit or the default"
+    return (
+        f"; a preemption counts the {format_quantity('memory', charge)} that a board charges, based on the pod's "
+        "limits, its requests or the default, plus any overhead"
+    )
 
 
 def _list_victims(algorithm: SchedulingAlgorithm, decision: Decision, priority: int) -> list[str]:

@@ -23,7 +23,7 @@ from kube32_sim.kestrel.specs import TAINT_EFFECTS
 from kube32_sim.options import BASELINE, Firmware
 from kube32_sim.scheduler.cache import PodInfo
 from kube32_sim.scheduler.interface import Decision, Nomination
-from kube32_sim.scheduler.kestrel.board_memory import BoardMemory
+from kube32_sim.scheduler.kestrel.board_memory import BoardMemory, get_charge
 from kube32_sim.scheduler.kestrel.model import build_model
 from kube32_sim.scheduler.kestrel.refusals import list_refusals
 from kube32_sim.scheduler.kestrel.translation.held_resources import (
@@ -50,6 +50,9 @@ class KestrelAlgorithm(PolicyAlgorithm):
         super().__init__()
         self.board_memory = BoardMemory(self.cache)
         self._preemption = PreemptionEvaluator(self.cache.bindings, self.cache.picker)
+
+    def get_charge(self, spec: PodSpec, node: Node) -> int | None:
+        return get_charge(spec, node)
 
     def find_unsupported_reason(self, pod: PodInfo) -> str:
         return "; ".join(map(str, list_refusals(self.cache, pod.requirements, pod.key)))

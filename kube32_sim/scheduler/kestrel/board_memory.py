@@ -98,6 +98,12 @@ class BoardMemory:
         return [(stored[key], pod.spec.request.amounts[index]) for key, pod in pods.items() if key in stored]
 
 
+def get_charge(spec: PodSpec, node: Node) -> int | None:
+    """Return the bytes that a node charges a pod, or None if the node goes by requests."""
+    index = _get_charge_index(node)
+    return spec.request.amounts[index] if node.capacity[index] < UNLIMITED else None
+
+
 def frees_more_than_requested(pod: Pod) -> bool:
     """Return whether evicting a bound pod may raise the memory or PSRAM of its board by more than its requests.
 

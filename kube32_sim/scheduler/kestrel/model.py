@@ -8,6 +8,7 @@ from functools import partial
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import MEMORY_RESOURCES
+from kube32_sim.apis.kube32.memory import Overhead
 from kube32_sim.kestrel.models import Node
 from kube32_sim.kestrel.policies import KESTREL
 from kube32_sim.options import Firmware
@@ -44,7 +45,7 @@ def _read_node(obj: JsonObject) -> Node:
     return node
 
 
-def _read_pod(pod: JsonObject, previous: PodInfo | None, overhead: int | None = 0) -> PodRequirements:
+def _read_pod(pod: JsonObject, previous: PodInfo | None, overhead: Overhead = 0) -> PodRequirements:
     if previous is not None and _can_reuse_requirements(previous, pod):
         old = previous.requirements
         labels = build_pod_labels(pod)
@@ -90,7 +91,7 @@ MODEL = ResourceModel(
 )
 
 
-def build_model(firmware: Firmware, overhead: int | None) -> ResourceModel:
+def build_model(firmware: Firmware, overhead: Overhead) -> ResourceModel:
     """Return the model for boards that run a firmware, and add `overhead` to a pod's charge."""
     constant = MEMORY_RESOURCES if firmware.has_constant_memory else ()
     return replace(MODEL, read_pod=partial(_read_pod, overhead=overhead), constant_resources=constant)

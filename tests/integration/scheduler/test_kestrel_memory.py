@@ -25,6 +25,14 @@ def start(cluster: Kube32, *manifests: JsonObject) -> None:
         cluster.advance("11s")
 
 
+def build_strict_pod(name: str, memory: str, priority: int) -> JsonObject:
+    """Build a pod that states its priority as a number, because a strict server has no PriorityClasses."""
+    pod = build_pod(name, memory, image=MODULE)
+    del pod["spec"]["priorityClassName"]
+    pod["spec"]["priority"] = priority
+    return pod
+
+
 def list_running(cluster: Kube32) -> list[str]:
     """Return the workload of each running pod."""
     running = (pod for pod in cluster.list("pods") if pod["status"]["phase"] == "Running")
@@ -221,6 +229,22 @@ def test_why_does_not_blame_the_charge_for_another_shortage(open_cluster, run_cl
     assert "a board charges" not in explanation
 
 
+@pytest.mark.parametrize(("memory", "charge"), [("90/100", "120Ki"), ("90", "110Ki")])
+def test_why_includes_the_runtime_in_the_charge_of_a_strict_board(run_cli, memory, charge):
+    with Cluster(profile="kestrel", clock="virtual", nodes="esp32=1", strict=True) as cluster:
+        for name, size, priority in (("low", "40", 0), ("peer", "80", URGENT), ("urgent", memory, URGENT)):
+            start(cluster, build_strict_pod(name, size, priority))
+        explanation = " ".join(run_cli("why", "--server", cluster.url, "pod/urgent").stdout.split())
+    assert f"a preemption counts the {charge} that a board charges" in explanation
+
+
+def test_why_names_the_psram_as_the_charge_on_a_board_with_one_pool(open_cluster, run_cli):
+    running = build_pod("low", "500"), build_pod("peer", "1000", URGENT)
+    cluster = open_cluster("generic=1", *running, build_pod("urgent", "100", URGENT, psram=800))
+    explanation = " ".join(run_cli("why", "--server", cluster.url, "pod/urgent").stdout.split())
+    assert "a preemption counts the 800Ki that a board charges" in explanation
+
+
 def test_why_names_a_victim_without_a_request(open_cluster, run_cli):
     cluster = open_cluster("cardputer=1", build_pod("low"))
     cluster.create(build_pod("urgent", "60", URGENT))
@@ -238,10 +262,7 @@ def test_limits_do_not_count_on_linux_nodes(open_cluster):
 def test_strict_preemption_counts_the_runtime_once(firmware):
     with Cluster(profile="kestrel", clock="virtual", nodes="esp32=1", strict=True, firmware=firmware) as cluster:
         for name, memory, priority in (("a", "40", 0), ("b", "40", 0), ("c", "40", 0), ("urgent", "60", URGENT)):
-            pod = build_pod(name, memory, image=MODULE)
-            del pod["spec"]["priorityClassName"]
-            pod["spec"]["priority"] = priority
-            start(cluster, pod)
+            start(cluster, build_strict_pod(name, memory, priority))
         assert list_running(cluster) == ["a", "b", "urgent"]
         assert list_victims(cluster.events()) == ["c"]
 

@@ -132,6 +132,14 @@ def test_board_that_reports_none_of_its_pods_goes_by_requests(cluster):
     assert list_victims(cluster.events()) == ["low"]
 
 
+def test_why_names_no_charge_for_the_board_of_a_script(cluster, run_cli):
+    pods = build_pod("low", "40"), build_pod("peer", "200", URGENT), build_pod("urgent", "100/120", URGENT)
+    Script(cluster, deduct_request).run(*pods)
+    explanation = " ".join(run_cli("why", "--server", cluster.url, "pod/urgent").stdout.split())
+    assert "it would fit on no node even if" in explanation
+    assert "a board charges" not in explanation
+
+
 @pytest.mark.parametrize("others", [[], [objects.config_map_manifest("no-shortcut")]], ids=["shortcut", "copy"])
 @pytest.mark.parametrize("source", ["live", "export"])
 @pytest.mark.parametrize(("memory", "urgent", "evictions"), [("50", "", 0), ("60", "32/512", 1), ("60", "8/120", 0)])

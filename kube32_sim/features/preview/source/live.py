@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable, Sequence
 from kube32_sim.apimachinery.group_resources import NODES, PODS
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.kube32.memory import Overhead
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.client import BLOBS
 from kube32_sim.client.manifests import Manifest
@@ -92,7 +93,7 @@ class TranslationCache(Translator):
     def __init__(self) -> None:
         self._pods: dict[str, tuple[int, JsonObject]] = {}
         self._nodes: dict[str, tuple[int, JsonObject]] = {}
-        self._pod_translations: dict[tuple[int, int | None], PodTranslation] = {}
+        self._pod_translations: dict[tuple[int, Overhead], PodTranslation] = {}
         self._node_translations: dict[int, tuple[Node, list[FieldProblem]]] = {}
         self.pods: list[JsonObject] = []
         self.nodes: list[JsonObject] = []
@@ -119,7 +120,7 @@ class TranslationCache(Translator):
                 self._node_translations[id(obj)] = translation
         return translation
 
-    def translate_pod(self, obj: JsonObject, overhead: int | None) -> PodTranslation:
+    def translate_pod(self, obj: JsonObject, overhead: Overhead) -> PodTranslation:
         translation = self._pod_translations.get((id(obj), overhead))
         if translation is None:
             translation = translate_pod(obj, overhead)

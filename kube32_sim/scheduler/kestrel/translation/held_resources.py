@@ -18,7 +18,7 @@ from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import get_node_type_name, has_simulated_kubelet, reports_free_resources
-from kube32_sim.apis.kube32.memory import compute_charge
+from kube32_sim.apis.kube32.memory import Overhead, compute_charge
 from kube32_sim.apis.kube32.peripherals import GPIO, PERIPHERALS, PSRAM
 from kube32_sim.apis.kube32.pin_annotations import parse_number
 from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
@@ -108,7 +108,7 @@ def _read_pins(quantities: JsonObject) -> int | None:
     return None if text is None else parse_amount(text)
 
 
-def count_pod_amounts(spec: JsonObject, amounts: Amounts, overhead: int | None) -> HeldAmounts:
+def count_pod_amounts(spec: JsonObject, amounts: Amounts, overhead: Overhead) -> HeldAmounts:
     """Return a pod's held amounts, given its `amounts` of the `FILTERED_RESOURCES` and the boards' `overhead`.
 
     Input pins and the pins of RMT channels are left out, because they need not be among those that a board offers.

@@ -11,6 +11,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.apis.core.pod import REQUIRED
 from kube32_sim.apis.core.pod.requests import compute_effective_pod_requests
+from kube32_sim.apis.kube32.memory import Overhead
 from kube32_sim.apis.sim.annotations import get_preemption
 from kube32_sim.kestrel.filters import REASON_NODE_SELECTOR
 from kube32_sim.kestrel.models import Amounts, Node, NodeRule, PodSpec, Request, Taint, Toleration, build_request
@@ -61,7 +62,7 @@ class Translator:
     def translate_node(self, obj: JsonObject) -> tuple[Node, list[FieldProblem]]:
         return translate_node(obj)
 
-    def translate_pod(self, obj: JsonObject, overhead: int | None) -> PodTranslation:
+    def translate_pod(self, obj: JsonObject, overhead: Overhead) -> PodTranslation:
         return translate_pod(obj, overhead)
 
 
@@ -131,7 +132,7 @@ class PodTranslation:
     notes: tuple[FieldProblem, ...]
 
 
-def translate_pod(pod: JsonObject, overhead: int | None = 0) -> PodTranslation:
+def translate_pod(pod: JsonObject, overhead: Overhead = 0) -> PodTranslation:
     """Convert a pod to Kestrel's model. For a pod that does not exist yet, also call `validate_new_pod`.
 
     `overhead` is what boards add to a pod's charge, as `kube32_sim.apis.kube32.memory.select_overhead` returns it.
@@ -201,7 +202,7 @@ def get_binding_sort_key(pod: JsonObject) -> tuple[str, int, str]:
 
 
 def _translate_request(
-    spec: JsonObject, amounts: tuple[int, ...], linux_problems: Sequence[FieldProblem], overhead: int | None
+    spec: JsonObject, amounts: tuple[int, ...], linux_problems: Sequence[FieldProblem], overhead: Overhead
 ) -> Request:
     selector = tuple(sorted((spec.get("nodeSelector") or {}).items()))
     tolerated = tuple(translate_tolerations(spec.get("tolerations") or ()))
