@@ -14,6 +14,7 @@ from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apis.kube32.memory import compute_charge
+from kube32_sim.apis.sim.annotations import RUNS_AS
 from kube32_sim.testing import Kube32
 from tests.integration.features.preview.exports import write_export
 from tests.integration.features.preview.helpers import machine
@@ -184,6 +185,20 @@ def test_charges_count_on_a_board_that_was_taken_over(taken_over, run_cli, tmp_p
     taken_over.advance("11s")
     assert list_victims(taken_over.events()) == ["d"]
     assert taken_over.get("pod/urgent")["status"]["phase"] == "Running"
+
+
+def test_charges_count_on_new_boards_like_one_that_was_taken_over(taken_over, run_cli, tmp_path):
+    urgent = replicate(build_pod("urgent", "8/200", URGENT), 2)
+    path = write_export(tmp_path / "new.json", [urgent])
+    result = run_cli("preview", "--server", taken_over.url, "--nodes-needed", "-f", path)
+    assert "All pods fit with 2 more nodes" in result.stdout
+    annotations = {RUNS_AS: taken_over.get("node/board")["metadata"]["annotations"][RUNS_AS]}
+    for name in ("new-0", "new-1"):
+        taken_over.create(objects.with_metadata(machine(name, amounts={"memory": "256Ki"}), annotations=annotations))
+    taken_over.advance("11s")
+    taken_over.create(urgent)
+    taken_over.advance("11s")
+    assert [pod["status"]["phase"] for pod in taken_over.list("pods")] == ["Running"] * 6
 
 
 def test_board_that_was_given_back_goes_by_requests(taken_over):

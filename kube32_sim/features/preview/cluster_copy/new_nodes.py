@@ -23,7 +23,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import CONTROL_PLANE_LABEL, MEMORY_FREE_ANNOTATION
 from kube32_sim.apis.core.pod.state import is_active
 from kube32_sim.apis.core.taints import REMOVAL_TAINTS
-from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
+from kube32_sim.apis.sim.annotations import BOARD_DEFINITION, RUNS_AS
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_mirror_pod, is_tied_to_node
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.cluster_copy.stand_ins import build_twin
@@ -33,7 +33,8 @@ from kube32_sim.features.preview.warnings import Kind
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL
 
 _STORAGE_CAPACITIES = SCHEDULING_KINDS["CSIStorageCapacity"]
-_HARDWARE_ANNOTATIONS = (BOARD_DEFINITION, MEMORY_FREE_ANNOTATION)
+# Kestrel counts a board's charges only if it is simulated, so a new node must keep `RUNS_AS`.
+_HARDWARE_ANNOTATIONS = (BOARD_DEFINITION, MEMORY_FREE_ANNOTATION, RUNS_AS)
 # These taints describe the health or the life cycle of one machine, not the kind of node.
 _TRANSIENT_TAINTS = (
     "node.kubernetes.io/",
