@@ -204,6 +204,20 @@ def test_victim_waits_for_a_board_on_which_its_charge_fits(open_cluster, run_cli
     assert list_running(cluster) == ["low"]
 
 
+def test_replacement_waits_on_a_full_board_until_it_is_deleted(open_cluster):
+    low = replicate(build_pod("low", "8/120"), 1)
+    peer = build_pod("peer", "16/150", URGENT, nodeSelector={HOSTNAME: "esp32-1"})
+    cluster = open_cluster("esp32=2", low, peer, build_pod("urgent", "200", URGENT))
+    cluster.delete("pod/urgent")
+    cluster.advance("1m")
+    (replacement,) = cluster.list("pods", labels="app=low")
+    assert replacement["spec"]["nodeName"] == "esp32-1"
+    assert list_running(cluster) == ["peer"]
+    cluster.delete(f"pod/{replacement['metadata']['name']}")
+    cluster.advance("11s")
+    assert list_running(cluster) == ["low", "peer"]
+
+
 def test_pod_that_waited_for_memory_keeps_its_age_in_a_preview(open_cluster, preview):
     cluster = open_cluster("esp32=1", build_pod("first", "150"), build_pod("older"), build_pod("newer", "40"))
     cluster.delete("pod/first")
