@@ -165,17 +165,15 @@ def build_unknown_status_update(
 ) -> Action:
     """Return the status update that sets the node's conditions of the `affected` types to Unknown.
 
-    If the node has no Ready condition, the missing conditions are added and `missing_fields` is merged into them.
+    Those that the node lacks are added, and `missing_fields` is merged into them.
     """
     node = observed.node
     expired = observed.expires
     unknown = {"status": "Unknown", "reason": REASON_STATUS_UNKNOWN, "message": "Kubelet stopped posting node status."}
     unknown["lastTransitionTime"] = format_rfc3339(now)
     conditions = [old | unknown if old.get("type") in affected else old for old in get_conditions(node)]
-    if not find_condition(node, "Ready"):
-        missing = {**unknown, **(missing_fields or {}), "message": _NEVER_POSTED}
-        present = {condition.get("type") for condition in conditions}
-        conditions += [{"type": kind, **missing} for kind in affected if kind not in present]
+    missing = {**unknown, **(missing_fields or {}), "message": _NEVER_POSTED}
+    conditions += [{"type": kind, **missing} for kind in affected if not find_condition(node, kind)]
     when = f" at {format_rfc3339(expired)}" if expired > 0 else ""
     message = f"the lease of node {node['metadata']['name']} expired{when} and was not renewed"
     reason = "LeaseExpired"

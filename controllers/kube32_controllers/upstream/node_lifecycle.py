@@ -172,7 +172,9 @@ class NodeMonitor(NodeMonitorBase):
         actions: list[Action] = []
         if now >= expires and ready.get("status") != "Unknown":
             never = {"reason": REASON_NEVER_UPDATED, "lastHeartbeatTime": node["metadata"].get("creationTimestamp")}
-            actions.append(build_unknown_status_update(observed, now, _KUBELET_CONDITIONS, never))
+            # A condition that is Unknown already, as after an earlier failure, keeps its reason and its times.
+            affected = [kind for kind in _KUBELET_CONDITIONS if find_condition(node, kind).get("status") != "Unknown"]
+            actions.append(build_unknown_status_update(observed, now, affected, never))
             if is_node_ready(node):
                 actions.append(build_status_event(node, "NodeNotReady"))
             actions += _mark_pods_not_ready(observed.pods, lost_at=now, now=now)

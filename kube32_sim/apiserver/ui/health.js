@@ -40,9 +40,10 @@ export function describeKind(node) {
 }
 
 export function abnormalConditions(node) {
-  return node.conditions.filter(({ type, value }) => {
+  return node.conditions.filter(({ type, value, reason }) => {
     if (type === "Ready") return value !== "True";
-    const implied = value === "Unknown" && node.ready === "Unknown";
+    // The conditions that a kubelet never reports stay Unknown after its node has recovered.
+    const implied = value === "Unknown" && (node.ready === "Unknown" || reason === "NodeStatusNeverUpdated");
     return value !== "False" && !implied;
   });
 }

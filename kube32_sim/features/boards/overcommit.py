@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from aiohttp import web
 
 from kube32_sim.apimachinery.group_resources import LEASES, NODES, PODS
-from kube32_sim.apimachinery.meta import find_condition, get_conditions, get_nested
+from kube32_sim.apimachinery.meta import find_condition, get_nested
 from kube32_sim.apimachinery.paths import Endpoint, RequestTarget
 from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.types import JsonObject
@@ -152,7 +152,7 @@ async def _reports_allocatable(context: RequestContext, node: JsonObject) -> boo
 
 
 def _is_unreachable(node: JsonObject) -> bool:
-    return any(condition.get("status") == "Unknown" for condition in get_conditions(node))
+    return find_condition(node, "Ready").get("status") == "Unknown"
 
 
 def _get_reported_memory(node: JsonObject) -> str:

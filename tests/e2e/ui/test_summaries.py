@@ -67,6 +67,14 @@ def test_failing_container_degrades_its_node(modules: Modules, field: str, state
     assert health == {"state": "degraded", "text": "Ready, 1 pod failing"}
 
 
+@pytest.mark.parametrize(("reason", "text"), [("NodeStatusNeverUpdated", "Ready"), ("Other", "Ready, DiskPressure")])
+def test_condition_that_was_never_reported_does_not_degrade_a_node(modules: Modules, reason: str, text: str) -> None:
+    node = watched_node("n")
+    unknown = {"type": "DiskPressure", "status": "Unknown", "reason": reason}
+    node["status"]["conditions"] = [{"type": "Ready", "status": "True"}, unknown]
+    assert modules("health.js", "nodeHealth", modules("objects.js", "nodeRecord", node), [])["text"] == text
+
+
 def test_pod_that_node_controller_marked_unready_is_not_healthy(modules: Modules) -> None:
     conditions = [{"type": "Ready", "status": "False"}]
     status = {"phase": "Running", "conditions": conditions, "containerStatuses": [{"ready": True}]}

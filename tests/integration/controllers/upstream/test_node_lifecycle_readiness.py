@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kube32_sim.apimachinery.clock.timestamps import parse_time
-from kube32_sim.client import DEPLOYMENTS, ENDPOINTS, PODS, SERVICES
+from kube32_sim.client import DEPLOYMENTS, ENDPOINTS, NODES, PODS, SERVICES
 from tests.support.objects import deployment, pod, service
 from tests.support.rules.environment import ClusterEnv, MakeEnv, condition, events_of, is_ready, pods_of, taints
 from tests.support.rules.nodes import NO_SCHEDULE, add_lease, add_node, node_of, renew, unplug_node, wait_until
@@ -104,3 +104,57 @@ async def test_lease_renewal_alone_does_not_restore_pod_readiness(empty_env: Clu
     await renew(empty_env)
     await empty_env.wait(0.5)
     assert not is_ready(await empty_env.client.get(PODS, "default", "p"))
+
+
+PRESSURES = ("MemoryPressure", "DiskPressure", "PIDPressure")
+
+
+async def test_silent_node_gets_the_conditions_that_it_never_reported(empty_env: ClusterEnv) -> None:
+    await add_node(empty_env)
+    await empty_env.wait(120)
+    node = await node_of(empty_env, "n")
+    ready, *others = node["status"]["conditions"]
+    assert (ready["type"], ready["status"], ready["reason"]) == ("Ready", "Unknown", "NodeStatusUnknown")
+    assert others == [
+        {
+            "type": kind,
+            "status": "Unknown",
+            "reason": "NodeStatusNeverUpdated",
+            "message": "Kubelet never posted node status.",
+            "lastHeartbeatTime": node["metadata"]["creationTimestamp"],
+            "lastTransitionTime": ready["lastTransitionTime"],
+        }
+        for kind in PRESSURES
+    ]
+
+
+async def test_added_conditions_outlast_a_recovery_and_a_second_failure(empty_env: ClusterEnv) -> None:
+    await add_node(empty_env)
+    await empty_env.wait(120)
+    added = [condition(await node_of(empty_env, "n"), kind) for kind in PRESSURES]
+
+    await add_lease(empty_env)
+    report = {"status": {"conditions": [{"type": "Ready", "status": "True"}]}}
+    await empty_env.client.patch(NODES, "", "n", report, subresource="status", kind="strategic")
+    await empty_env.wait(10)
+    recovered = await node_of(empty_env, "n")
+    assert is_ready(recovered)
+    assert taints(recovered) == {}
+    assert recovered["status"]["conditions"][1:] == added
+
+    await empty_env.wait(120)
+    lost = await node_of(empty_env, "n")
+    assert condition(lost, "Ready")["status"] == "Unknown"
+    assert lost["status"]["conditions"][1:] == added
+
+
+@pytest.mark.parametrize("board", ["linux", "esp32-s3"])
+async def test_simulated_kubelet_leaves_no_unknown_condition_after_a_recovery(make_env: MakeEnv, board: str) -> None:
+    env = await make_env(board=board, nodes=2)
+    name, _ = await unplug_node(env)
+    await env.wait(60)
+    lost = await node_of(env, name)
+    assert [condition(lost, kind)["status"] for kind in PRESSURES] == ["Unknown"] * 3
+    await env.plug_in(name)
+    await env.wait(10)
+    assert {entry["status"] for entry in (await node_of(env, name))["status"]["conditions"]} == {"True", "False"}

@@ -100,6 +100,13 @@ async def test_script_that_only_renews_its_lease_is_warned(api):
     assert ["overcommit" in renewal.header("Warning") for renewal in renewals] == [False, False, True]
 
 
+async def test_ready_node_with_an_unknown_condition_is_warned_about_constant_memory(api):
+    await api("PATCH", f"{POD_PATH}/p/status", {"status": {"phase": "Running"}})
+    conditions = [*READY, {"type": "DiskPressure", "status": "Unknown"}]
+    response = await api("PATCH", NODE, {"status": {"conditions": conditions, "allocatable": {"memory": "256Ki"}}})
+    assert "overcommit" in response.header("Warning")
+
+
 async def test_repeated_registration_is_no_report_of_allocatable_memory(api):
     await api("PATCH", f"{POD_PATH}/p/status", {"status": {"phase": "Running"}})
     for _ in range(4):
