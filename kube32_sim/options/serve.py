@@ -7,11 +7,11 @@ import math
 import os
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from datetime import datetime, timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal, TypeAlias, TypedDict, Unpack, get_args
 
 from kube32_sim.apimachinery.util.hosts import is_loopback
+from kube32_sim.apimachinery.util.unmocked import datetime, timedelta
 from kube32_sim.options.admission import parse_admission_plugins
 from kube32_sim.options.declaration import Option, OptionSet, Section, get_options
 from kube32_sim.options.errors import OptionError, format_choices, format_invalid_value

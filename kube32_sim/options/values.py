@@ -8,13 +8,12 @@ import re
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from dataclasses import dataclass
-from datetime import UTC, datetime
 from numbers import Integral, Real
 from pathlib import Path
 from typing import Any
 
 from kube32_sim.apimachinery.util.durations import format_duration, parse_duration, to_seconds
-from kube32_sim.apimachinery.util.unmocked import is_file
+from kube32_sim.apimachinery.util.unmocked import UTC, datetime, is_file
 from kube32_sim.options.errors import format_choices
 
 

@@ -9,7 +9,7 @@ import warnings
 from contextlib import suppress
 from importlib import import_module
 
-from kube32_sim.apimachinery.util.unmocked import hide_time_mocks
+from kube32_sim.apimachinery.util.unmocked import UNIX_EPOCH, hide_time_mocks
 from kube32_sim.testing.clusters import PRELOADED_LIBRARIES
 
 # The native code of these libraries refuses a second import, or keeps the Python classes of the first.
@@ -38,6 +38,10 @@ def preload_modules() -> None:
         for name in (*_LIBRARIES, *_OWN_MODULES):
             with suppress(Exception):
                 import_module(name)
+        # The native code of cryptography saves the class `datetime` when it first converts a date. If that happened
+        # under freezegun, no later cluster could issue a certificate.
+        with suppress(Exception):
+            import_module("cryptography.x509").RevokedCertificateBuilder(1, UNIX_EPOCH).build()
     packages = {name.partition(".")[0] for name in _LIBRARIES}
     added = set(sys.modules) - already_loaded
     PRELOADED_LIBRARIES.update({name: sys.modules[name] for name in added if name.partition(".")[0] in packages})

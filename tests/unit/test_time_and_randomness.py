@@ -12,6 +12,7 @@ from tests.support.servers import CLONE
 
 UNMOCKED_TIME = "kube32_sim.apimachinery.util.unmocked.unmocked_time"
 READ_DATE = "kube32_sim.apimachinery.util.unmocked.read_date"
+UNMOCKED_DATETIME = "kube32_sim.apimachinery.util.unmocked.datetime"
 MODULES = ("time", UNMOCKED_TIME, "random", "secrets", "uuid", "numpy.random", "sched", "signal.setitimer")
 FUNCTIONS = (
     READ_DATE,
@@ -27,6 +28,9 @@ FUNCTIONS = (
     "datetime.datetime.utcnow",
     "datetime.datetime.today",
     "datetime.date.today",
+    "_datetime.datetime.now",
+    *(f"{UNMOCKED_DATETIME}.{name}" for name in ("now", "utcnow", "today")),
+    "kube32_sim.apimachinery.util.unmocked.date.today",
     "cryptography.x509.random_serial_number",
     "kube32_sim.apimachinery.clock.real.RealClock",
 )
@@ -42,7 +46,7 @@ ALLOWED = {
         "call_later",
     },
     "kube32_sim/apimachinery/util/tasks.py": {"asyncio.tasks.sleep"},
-    "kube32_sim/apimachinery/util/unmocked.py": {"datetime.datetime.now"},
+    "kube32_sim/apimachinery/util/unmocked.py": {"_datetime.datetime.now"},
     "kube32_sim/apimachinery/util/event_loops.py": {f"{UNMOCKED_TIME}.monotonic"},
     "kube32_sim/apimachinery/clock/ticking.py": {
         "kube32_sim.apimachinery.clock.real.RealClock",

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from datetime import UTC, tzinfo
 from functools import cache
 from io import BytesIO
 
-from kube32_sim.apimachinery.util.unmocked import read_real_file
+from kube32_sim.apimachinery.util.unmocked import UTC, read_real_file, tzinfo
 
 _DEFAULT_NAMES = ("", "Local", "UTC")
 

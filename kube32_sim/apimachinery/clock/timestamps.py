@@ -5,11 +5,11 @@ Do not format them with `strftime` or `email.utils`. Those import `time` at each
 
 from __future__ import annotations
 
-from datetime import UTC, datetime, timedelta
 from functools import lru_cache
 
+from kube32_sim.apimachinery.util.unmocked import UNIX_EPOCH, datetime, timedelta
+
 MAX_TIME = 253_402_300_799.0  # 9999-12-31T23:59:59Z, the latest time that RFC 3339 can represent
-UNIX_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 
 def to_datetime(seconds: float) -> datetime:

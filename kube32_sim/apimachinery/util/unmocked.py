@@ -1,19 +1,46 @@
-"""Give code that runs in the middle of a user's test the functions that the test may have mocked.
+"""Give code that runs in the middle of a user's test the functions and classes that the test may have mocked.
 
 Importing a function by name is not enough for a module that is loaded on first use: it would keep the mock for good.
+For that reason, import the classes of `datetime` from here. Freezegun and time-machine still reach them.
 """
 
+import datetime as datetime_module
 import os
 import sys
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
-from datetime import UTC, datetime
 from importlib.machinery import BuiltinImporter, ModuleSpec
 from io import FileIO
 from stat import S_ISREG
 from types import BuiltinFunctionType
-from typing import Any
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from datetime import UTC, date, datetime, timedelta, timezone, tzinfo
+else:
+    # `datetime` copies its names from this built-in module, which has no type stubs.
+    from _datetime import UTC, date, datetime, timedelta, timezone, tzinfo
+
+__all__ = [
+    "UNIX_EPOCH",
+    "UTC",
+    "date",
+    "datetime",
+    "hide_time_mocks",
+    "is_file",
+    "is_link",
+    "read_date",
+    "read_real_file",
+    "timedelta",
+    "timezone",
+    "tzinfo",
+    "unmocked_os",
+    "unmocked_time",
+]
+
+UNIX_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
+"""A module that is first imported under freezegun would keep an instance of its class, so this one is created here."""
 
 unmocked_os = sys.modules[os.name]
 """The built-in module `posix` or `nt`, from which `os` copies functions such as `listdir`."""
@@ -61,11 +88,15 @@ def hide_time_mocks() -> Iterator[None]:
     """
     functions = {name: getattr(time, name) for name in ("time", "monotonic", "sleep")}
     mocks = {name: each for name, each in functions.items() if _is_replaced(each)}
+    classes = {"date": date, "datetime": datetime, "timedelta": timedelta, "timezone": timezone}
+    current_classes = {name: getattr(datetime_module, name) for name in classes}
     vars(time).update({name: getattr(unmocked_time, name) for name in mocks})
+    vars(datetime_module).update(classes)
     try:
         yield
     finally:
         vars(time).update(mocks)
+        vars(datetime_module).update(current_classes)
 
 
 def _is_replaced(function: object) -> bool:

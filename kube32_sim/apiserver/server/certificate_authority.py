@@ -6,7 +6,6 @@ The server certificate is reissued at every start.
 
 from __future__ import annotations
 
-import datetime
 import ipaddress
 from collections.abc import Sequence
 from dataclasses import dataclass, field
@@ -18,6 +17,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from kube32_sim.apimachinery.clock.timestamps import to_datetime
 from kube32_sim.apimachinery.util.hosts import DEFAULT_HOSTNAMES, normalize_host, parse_address
+from kube32_sim.apimachinery.util.unmocked import timedelta
 
 CA_COMMON_NAME = "kube32-sim-ca"
 CA_VALIDITY_DAYS = 3650
@@ -72,7 +72,7 @@ def create_ca_certificate(key: bytes, now: float) -> bytes:
 def outlives_server_certificate(certificate: bytes, now: float) -> bool:
     """Return whether a CA certificate stays valid for as long as a server certificate issued now."""
     expiry = x509.load_pem_x509_certificate(certificate).not_valid_after_utc
-    return expiry >= to_datetime(now) + datetime.timedelta(days=SERVER_VALIDITY_DAYS)
+    return expiry >= to_datetime(now) + timedelta(days=SERVER_VALIDITY_DAYS)
 
 
 def issue_server_certificate(hosts: Sequence[str], now: float, authority: CertificateAuthority) -> tuple[bytes, bytes]:
@@ -113,8 +113,8 @@ def _create_builder(name: x509.Name, key: ec.EllipticCurvePublicKey, now: float,
     return (
         x509.CertificateBuilder(_to_x509_name(CA_COMMON_NAME), name, key)
         .serial_number(x509.random_serial_number())
-        .not_valid_before(start - datetime.timedelta(hours=1))
-        .not_valid_after(start + datetime.timedelta(days=days))
+        .not_valid_before(start - timedelta(hours=1))
+        .not_valid_after(start + timedelta(days=days))
     )
 
 

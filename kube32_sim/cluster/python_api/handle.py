@@ -8,7 +8,6 @@ import sys
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from contextlib import AbstractContextManager
 from contextvars import copy_context
-from datetime import datetime
 from functools import partial, wraps
 from typing import TYPE_CHECKING, Any, Concatenate, NoReturn, ParamSpec, Protocol, TypeVar, Unpack, cast, overload
 
@@ -17,6 +16,7 @@ from kube32_sim.apimachinery.clock.process import ProcessClock, ProgramSource
 from kube32_sim.apimachinery.clock.timestamps import to_datetime
 from kube32_sim.apimachinery.util.fake_files import PYFAKEFS_REFUSAL, is_pyfakefs_active
 from kube32_sim.apimachinery.util.terminal import suggest
+from kube32_sim.apimachinery.util.unmocked import datetime
 from kube32_sim.apimachinery.util.usage_errors import UsageError, UsageTypeError, UsageValueError
 from kube32_sim.cluster.copy_options import derive_copy_options
 from kube32_sim.cluster.engine import Engine

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from datetime import timedelta
 from functools import partial
 from typing import Any, Literal, Unpack
 
@@ -23,6 +22,7 @@ from kube32_sim.apimachinery.selectors import compile_label_selector
 from kube32_sim.apimachinery.serializer import field_validation
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import to_seconds
+from kube32_sim.apimachinery.util.unmocked import timedelta
 from kube32_sim.apimachinery.util.usage_errors import (
     UsageAssertionError,
     UsageTimeoutError,

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import ExitStack
-from datetime import timedelta
 from functools import partial
 from typing import TYPE_CHECKING, TypeAlias, cast
 
@@ -18,6 +17,7 @@ from kube32_sim.apimachinery.selectors import parse_label_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration, to_seconds
 from kube32_sim.apimachinery.util.terminal import escape_unprintable, format_closest_names, format_noun_and_names
+from kube32_sim.apimachinery.util.unmocked import timedelta
 from kube32_sim.apimachinery.util.usage_errors import UsageTimeoutError, UsageValueError
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE
 from kube32_sim.apis.core.pod.state import is_ready, is_terminating

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+# A test may have mocked the classes of `datetime`, and the shell cannot import `apimachinery.util.unmocked`.
+from _datetime import datetime, timedelta  # type: ignore[import-not-found]
 from collections.abc import Mapping
-from datetime import datetime, timedelta
 from functools import lru_cache
 
 from kube32_sim.shell.errors import quote, unsupported

@@ -9,7 +9,6 @@ import socket
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack, suppress
-from datetime import timedelta
 from io import FileIO  # A test may have mocked `open`, or any function that is imported by name here.
 from json import loads
 from pathlib import Path
@@ -22,6 +21,7 @@ import pytest
 
 import kube32_sim
 from kube32_sim.apimachinery.util.durations import format_duration, to_seconds
+from kube32_sim.apimachinery.util.unmocked import timedelta
 from kube32_sim.apimachinery.util.usage_errors import UsageValueError
 from kube32_sim.testing.isolation.plugin import ensure_isolation
 from kube32_sim.testing.options import add_warning

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import base64
 from collections.abc import Callable, Iterable, Sequence
-from datetime import timedelta
 from typing import cast
 
 from cryptography import x509
@@ -26,6 +25,7 @@ from kube32_sim.apimachinery.clock.timestamps import to_datetime
 from kube32_sim.apimachinery.meta import find_condition, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
+from kube32_sim.apimachinery.util.unmocked import timedelta
 from kube32_sim.apis.certificates import parse_request
 from kube32_sim.client import SIGNING_REQUESTS, Resource
 from kube32_sim.client.runtime.controller import Controller, Lister, ReconcileResult, Update

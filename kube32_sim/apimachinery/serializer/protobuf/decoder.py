@@ -8,12 +8,10 @@ from __future__ import annotations
 import math
 from base64 import b64encode
 from collections.abc import Callable
-from datetime import datetime, timedelta
 from typing import Any
 
 import orjson
 
-from kube32_sim.apimachinery.clock.timestamps import UNIX_EPOCH
 from kube32_sim.apimachinery.serializer.jsontext import MAX_VALUES
 from kube32_sim.apimachinery.serializer.protobuf.envelope import PREFIX, unwrap
 from kube32_sim.apimachinery.serializer.protobuf.messages import (
@@ -26,6 +24,7 @@ from kube32_sim.apimachinery.serializer.protobuf.messages import (
     get_message_fields,
 )
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.unmocked import UNIX_EPOCH, datetime, timedelta
 
 Reader = Callable[[Any], Any]
 

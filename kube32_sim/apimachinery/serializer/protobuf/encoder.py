@@ -4,13 +4,12 @@ from __future__ import annotations
 
 from base64 import b64decode
 from collections.abc import Callable
-from datetime import datetime, timedelta
 from typing import Any
 
 import orjson
 
-from kube32_sim.apimachinery.clock.timestamps import UNIX_EPOCH
 from kube32_sim.apimachinery.serializer.protobuf.messages import EXTENSIONS, META, RUNTIME, Field, get_message_fields
+from kube32_sim.apimachinery.util.unmocked import UNIX_EPOCH, datetime, timedelta
 
 Writer = Callable[[Any, Any], None]  # takes the message to populate and the JSON value
 
