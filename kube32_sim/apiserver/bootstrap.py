@@ -241,7 +241,7 @@ class Bootstrapper:
         if obj is None:
             return
         conditions = (obj.get("status") or {}).get("conditions") or []
-        if all(existing["type"] != condition["type"] for existing in conditions):
+        if all(existing.get("type") != condition["type"] for existing in conditions):
             created_at = obj["metadata"]["creationTimestamp"]
             status = {"conditions": [*conditions, {**condition, "lastTransitionTime": created_at}]}
             await self.update(resource, "", {**obj, "status": {**obj.get("status", {}), **status}}, "status")

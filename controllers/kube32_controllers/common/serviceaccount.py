@@ -57,7 +57,7 @@ def reconcile_token(secret: JsonObject | None, account: JsonObject | None, ca: s
     if secret is None or secret.get("type") != TOKEN_SECRET_TYPE or "deletionTimestamp" in secret["metadata"]:
         return ReconcileResult()
     metadata = secret["metadata"]
-    account_uid = metadata["annotations"].get(UID_ANNOTATION, "")
+    account_uid = metadata.get("annotations", {}).get(UID_ANNOTATION, "")
     # A different UID means that the ServiceAccount was recreated, which invalidates its old tokens.
     if account is None or account_uid not in ("", account["metadata"]["uid"]):
         return ReconcileResult((Delete(SECRETS, metadata["namespace"], metadata["name"], metadata["uid"]),))

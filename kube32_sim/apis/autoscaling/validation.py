@@ -42,7 +42,7 @@ def validate_autoscaler(obj: JsonObject, old: JsonObject | None) -> list[FieldEr
     if old is None or _get_version_and_kind(target) != _get_version_and_kind(old_spec.get("scaleTargetRef") or {}):
         allow_core_group = target.get("kind") == "ReplicationController"
         errors += _validate_api_version(target, f"{path}.scaleTargetRef", allow_core_group=allow_core_group)
-    errors += validate_metrics(spec, min_replicas, f"{path}.metrics")
+    errors += _validate_metrics(spec, min_replicas, f"{path}.metrics")
     behavior = spec.get("behavior") or {}
     for field in ("scaleUp", "scaleDown"):
         if behavior.get(field) is not None:
@@ -77,7 +77,7 @@ def _validate_api_version(reference: JsonObject, path: str, *, allow_core_group:
     return [invalid_value(f"{path}.apiVersion", version, reason)]
 
 
-def validate_metrics(spec: JsonObject, min_replicas: int | None, path: str) -> list[FieldError]:
+def _validate_metrics(spec: JsonObject, min_replicas: int | None, path: str) -> list[FieldError]:
     metrics = spec.get("metrics") or ()
     errors = validate_each(metrics, _validate_metric, path)
     if min_replicas == 0 and not any(metric.get("type") in ("Object", "External") for metric in metrics):

@@ -158,5 +158,5 @@ class IPAddressManager:
     def _is_in_use(self, stored: StoredObject) -> bool:
         """Return whether the parent Service exists and has this address."""
         parent = stored.get_object()["spec"]["parentRef"]
-        service = self._store.get(SERVICES, f"{parent['namespace']}/{parent['name']}")
+        service = self._store.get(SERVICES, f"{parent.get('namespace')}/{parent['name']}")
         return service is not None and stored.name in get_cluster_ips(service.get_object())

@@ -28,7 +28,6 @@ from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.tasks import yield_to_loop
 from kube32_sim.apis import conversion
-from kube32_sim.apis.autoscaling.validation import validate_metrics
 from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.apis.core.pod.state import is_active, is_finished, is_terminating, list_container_statuses
 from kube32_sim.apis.core.quota_usage import find_group_resource
@@ -60,6 +59,7 @@ from kube32_sim.features.preview.source.references import (
 )
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Kind
+from kube32_sim.features.snapshot.invariants import check_invariants
 from kube32_sim.scheduler.cache import SchedulerCache
 from kube32_sim.scheduler.kestrel.translation.objects import get_binding_sort_key
 from kube32_sim.storage.objects import StoredObject
@@ -207,12 +207,7 @@ class StateLoader:
             try:
                 obj = decode_existing(Manifest(obj, "the cluster", namespace), resource_type)
             except PreviewError as error:
-                self._result.warnings.add(
-                    Kind.INVALID_OBJECT,
-                    get_name(obj),
-                    problem="; ".join(str(error).splitlines()),
-                    consequence="the object is ignored",
-                )
+                self._warn_about_ignored(obj, "; ".join(str(error).splitlines()))
                 return
         if resource_type.namespaced:
             obj = {**obj, "metadata": {**obj["metadata"], "namespace": namespace}}
@@ -222,17 +217,12 @@ class StateLoader:
             # Set the default `volumeMode` now. Otherwise, a controller's first update of the object would add it, and
             # would be rejected because the field is immutable.
             obj = {**obj, "spec": {**(obj.get("spec") or {}), "volumeMode": "Filesystem"}}
+        if kind == "PersistentVolume" and get_nested(obj, "status.phase") == "Bound":
+            # These fields serve to choose a volume for a claim, so a handwritten one that is bound can do without them.
+            self._add(kind, {**obj, **type_meta, "spec": {"accessModes": [], "capacity": {}, **obj["spec"]}})
+            return
         if kind == "Namespace" and not self._state.server_profile:
             obj = translate_project_selector(obj)
-        if kind in WORKLOAD_KINDS and not get_nested(obj, "spec.template.spec.containers"):
-            # Skip a handwritten workload without containers, whose controller could not create any pod.
-            return
-        if self._upstream and (field := _find_missing_field(kind, obj)):
-            problem = f"{kind}/{get_name(obj)}: {field} is required"
-            self._result.warnings.add(
-                Kind.INVALID_OBJECT, get_name(obj), problem=problem, consequence="the object is ignored"
-            )
-            return
         # The API server generates a selector for every Job, so only a handwritten one lacks it. Add an equivalent.
         if kind == "Job" and "selector" not in obj["spec"]:
             selector = {"matchLabels": {"job-name": get_name(obj)}}
@@ -241,7 +231,16 @@ class StateLoader:
             metadata = {**template.get("metadata", {}), "labels": labels}
             spec = {**obj["spec"], "manualSelector": True, "selector": selector}
             obj = {**obj, "spec": {**spec, "template": {**template, "metadata": metadata}}}
-        self._add(kind, {**conversion.to_storage_version(resource_type, obj), **type_meta})
+        obj = conversion.to_storage_version(resource_type, obj)
+        if errors := check_invariants(obj, resource_type, self._registry.lookup, upstream=self._upstream):
+            self._warn_about_ignored(obj, f"{kind}/{get_name(obj)}: {errors[0]}")
+        else:
+            self._add(kind, {**obj, **type_meta})
+
+    def _warn_about_ignored(self, obj: JsonObject, problem: str) -> None:
+        self._result.warnings.add(
+            Kind.INVALID_OBJECT, get_name(obj), problem=problem, consequence="the object is ignored"
+        )
 
     def _add(self, kind: str, obj: JsonObject) -> None:
         """Add a copy of an object that has its own metadata, with the fields that every stored object has."""
@@ -528,16 +527,6 @@ def _iter_planned_workloads(manifests: Iterable[Manifest]) -> Iterator[tuple[Wor
                 obj = decode_existing(manifest, RESOURCE_TYPES[kind])
                 type_meta = {"apiVersion": RESOURCE_TYPES[kind].api_version, "kind": kind}
                 yield (kind, manifest.namespace, manifest.name), {**obj, **type_meta}
-
-
-def _find_missing_field(kind: str, obj: JsonObject) -> str | None:
-    """Return a field that a handwritten object lacks, and without which its controller would crash."""
-    if kind in ("DaemonSet", "Deployment", "ReplicaSet", "StatefulSet") and "selector" not in obj["spec"]:
-        return "spec.selector"
-    if kind != "HorizontalPodAutoscaler":
-        return None
-    errors = validate_metrics(obj.get("spec") or {}, min_replicas=None, path="spec.metrics")
-    return next((error.field for error in errors if error.reason == "FieldValueRequired"), None)
 
 
 def _is_frozen(pod: JsonObject) -> bool:

@@ -165,7 +165,7 @@ class SnapshotResource:
     ) -> None:
         self._keep_replica_sets = keep_replica_sets
         self._settings = {"profile": profile.system, "firmware": firmware}
-        self._scheduler = profile.scheduler
+        self._profile = profile
         self._registry = registry
         self._run_exclusive = run_exclusive
         self._computed = frozenset(computed)
@@ -240,7 +240,12 @@ class SnapshotResource:
                 self._drop_session(next(iter(self._sessions)))
             registry = self._registry
             validator = ImportValidator(
-                registry.table, registry.lookup, registry.clock.now_rfc3339(), self._computed, self._max_bytes
+                registry.table,
+                registry.lookup,
+                registry.clock.now_rfc3339(),
+                self._computed,
+                self._max_bytes,
+                is_upstream=self._profile.is_upstream,
             )
             self._sessions[name] = _ImportSession(
                 validator, WorkloadConverter(keep_replica_sets=self._keep_replica_sets)
@@ -297,9 +302,9 @@ class SnapshotResource:
         if clock_notes:
             await self._registry.store.persist_time(self._registry.clock.now())
         result.notes = session.build_notes() + clock_notes + result.notes
-        if (saved := spec.get("scheduler")) and saved != self._scheduler:
+        if (saved := spec.get("scheduler")) and saved != self._profile.scheduler:
             result.notes.append(
-                f"the snapshot has the {saved} scheduler, but the server has the {self._scheduler} scheduler; "
+                f"the snapshot has the {saved} scheduler, but the server has the {self._profile.scheduler} scheduler; "
                 f"to place pods by the same rules, start the server with --scheduler-profile {saved}"
             )
         if request.dry_run:

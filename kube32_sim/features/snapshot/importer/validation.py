@@ -1,12 +1,12 @@
 """Validate and encode the objects of a snapshot.
 
 The source cluster already accepted these objects, so admission and most validation are skipped. Only the invariants of
-the store and controllers are checked: a served type, the schema, valid metadata, and named containers.
+the store and controllers are checked: a served type, the schema, valid metadata, and `check_invariants`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from itertools import islice
 from sys import intern
@@ -28,21 +28,12 @@ from kube32_sim.apis.admissionregistration import ADMISSION_GROUP
 from kube32_sim.apis.apiextensions.decoding import decode_custom_resource
 from kube32_sim.apiserver.admission.plugins import board_annotations
 from kube32_sim.features.boards import workload_counts
+from kube32_sim.features.snapshot.invariants import check_invariants
 from kube32_sim.options import DEFAULT_LIMITS
 from kube32_sim.storage.objects import NO_LABELS, EncodedObject, encode_object
 
 GroupVersionKind = tuple[str, str, str]
 
-_POD_SPEC_PATH = ("spec",)
-_TEMPLATE_SPEC_PATH = ("spec", "template", "spec")
-_SPEC_PATH_BY_KIND: Mapping[tuple[str, str], tuple[str, ...]] = {
-    ("", "Pod"): _POD_SPEC_PATH,
-    ("", "ReplicationController"): _TEMPLATE_SPEC_PATH,
-    **{("apps", kind): _TEMPLATE_SPEC_PATH for kind in ("DaemonSet", "Deployment", "ReplicaSet", "StatefulSet")},
-    ("batch", "Job"): _TEMPLATE_SPEC_PATH,
-    ("batch", "CronJob"): ("spec", "jobTemplate", "spec", "template", "spec"),
-}
-"""Path of the pod spec in each kind that has one."""
 _MAX_ERRORS = 20  # reported per object
 
 
@@ -103,6 +94,7 @@ class ImportValidator:
     Attributes:
         now: The creationTimestamp for objects that have none.
         computed: Resources that the server derives from others. Their objects are skipped.
+        is_upstream: The server has the `kubernetes` profile.
     """
 
     table: ResourceTable
@@ -110,6 +102,7 @@ class ImportValidator:
     now: str
     computed: frozenset[GroupResource] = frozenset()
     max_bytes: int = DEFAULT_LIMITS.max_object_bytes
+    is_upstream: bool = False
     custom: dict[GroupVersionKind, ResourceType] = field(default_factory=dict)
     """Resource types of the snapshot's own CRDs, which are not served yet."""
     _types: dict[tuple[str, str], ResourceType] = field(default_factory=dict)  # cache by (apiVersion, kind)
@@ -239,9 +232,10 @@ class ImportValidator:
     def _check_invariants(self, obj: JsonObject, metadata: JsonObject, resource_type: ResourceType) -> None:
         """Check the invariants that the store and the controllers rely on."""
         field_errors = run_validation(lambda: validate_metadata(metadata, resource_type), resource_type.lenient)
-        path = _SPEC_PATH_BY_KIND.get((resource_type.group, resource_type.kind))
-        if path is not None:
-            field_errors += _validate_containers(obj, path)
+        if not field_errors:
+            remedy = f"correct {_format_display_name(resource_type.kind, obj)}, or remove it from the file"
+            found = check_invariants(obj, resource_type, self.cluster, upstream=self.is_upstream)
+            field_errors = [FieldError(error.reason, error.field, f"{error.message}; {remedy}") for error in found]
         # The server parses these types as soon as they are stored, so they must be entirely valid.
         if resource_type.group_resource in (CRDS, CONTAINER_BEHAVIORS) and not field_errors:
             context = WriteContext(resource_type, "", metadata["name"], self.now, self.cluster)
@@ -286,19 +280,7 @@ def _parse_type_meta(value: Any) -> tuple[str, str]:
 
 
 def _format_display_name(kind: str, value: JsonObject) -> str:
-    """Return the kind and name of an undecodable object for an error message."""
+    """Return the kind and name of an object, which may be undecodable, for an error message."""
     metadata = value.get("metadata") or {}
     names = [metadata[name] for name in ("namespace", "name") if isinstance(metadata.get(name), str)]
     return f"{kind} {'/'.join(names)}"
-
-
-def _validate_containers(obj: JsonObject, path: tuple[str, ...]) -> list[FieldError]:
-    spec: Any = obj
-    for name in path:
-        spec = spec.get(name) or {}
-    containers = spec.get("containers") or ()
-    field_path = f"{'.'.join(path)}.containers"
-    if not containers:
-        return [errors.required(field_path)]
-    unnamed = (number for number, container in enumerate(containers) if not container.get("name"))
-    return [errors.required(f"{field_path}[{number}].name") for number in unnamed]

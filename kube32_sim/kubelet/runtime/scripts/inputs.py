@@ -44,6 +44,8 @@ class Projection(NamedTuple):
             volume.add_directory(_DATA_DIRECTORY, is_known=self.is_complete)
             volume.add_symlink("..data", _DATA_DIRECTORY)
         for file in self.files:
+            if not file.path:  # A pod from a snapshot or a preview's file has not been validated.
+                continue
             volume.add_file(prefix + file.path, file.data, mode=file.mode, uid=file.uid)
             if with_links:
                 name = next(name for name in file.path.split("/") if name not in ("", "."))

@@ -59,7 +59,7 @@ def test_handwritten_workload_without_a_selector_is_ignored_with_a_warning(kind,
     existing = {**sized_deployment("old", 1), "kind": kind}
     existing["spec"] = {"template": existing["spec"]["template"]}
     warnings = passing_preview([WORKER, existing], [sized_pod("new")], "--profile", "kubernetes")
-    assert f"{kind}/old: spec.selector is required; the object is ignored" in warnings
+    assert f"{kind}/old: spec.selector: Required value; the object is ignored" in warnings
 
 
 def test_handwritten_autoscaler_with_an_incomplete_metric_is_ignored_with_a_warning(passing_preview):
@@ -71,4 +71,5 @@ def test_handwritten_autoscaler_with_an_incomplete_metric_is_ignored_with_a_warn
         named("autoscaling/v2", "HorizontalPodAutoscaler", "old", spec=spec),
     ]
     warnings = passing_preview(existing, [sized_pod("new")], "--profile", "kubernetes")
-    assert "HorizontalPodAutoscaler/old: spec.metrics[0].resource is required; the object is ignored" in warnings
+    assert "HorizontalPodAutoscaler/old: spec.metrics[0].resource: Required value" in warnings
+    assert "the object is ignored" in warnings

@@ -202,6 +202,7 @@ def test_scaling_up_with_new_template_completes_if_capacity_suffices(preview_fil
 
 def test_changed_selector_is_rejected(failing_preview):
     old = app(1, selector={"matchLabels": {"app": "old"}})
+    old["spec"]["template"]["metadata"]["labels"] = {"app": "old"}
     assert "field is immutable" in failing_preview([*MACHINES, old], [app(1)])
 
 

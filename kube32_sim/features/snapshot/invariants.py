@@ -1,0 +1,112 @@
+"""Decide whether an object from a file would make a controller crash or loop.
+
+The snapshot importer and the preview's loader store objects without validation, and controllers assume valid objects.
+Full validation would be too strict: it rejects objects that older servers have stored, and handwritten objects that
+leave out what does not matter, such as an image. So this module lists the fields that the simulator relies on. Every
+version of Kubernetes requires them too.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
+
+from kube32_sim.apimachinery.errors import FieldError, required
+from kube32_sim.apimachinery.leniency import run_validation
+from kube32_sim.apimachinery.resources import ResourceType
+from kube32_sim.apimachinery.strategy import ObjectReader, WriteContext
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.apps.validation import validate_template_labels
+
+# In these tables, a path has no list indexes and applies to each item. It does not apply if its parent is absent.
+# `a|b` requires one of the two fields.
+_POD_FIELDS = ("spec.containers", "spec.containers.name")
+_WORKLOAD_FIELDS = ("spec.template", *(f"spec.template.{path}" for path in _POD_FIELDS))
+_POLICY_FIELDS = ("spec.matchConstraints", "spec.paramKind.apiVersion", "spec.paramKind.kind")
+_CLAIM_FIELDS = (
+    "spec.devices.requests.exactly|firstAvailable",
+    "spec.devices.requests.exactly.selectors.cel",
+    "spec.devices.requests.firstAvailable.selectors.cel",
+)
+_APPS_KINDS = ("DaemonSet", "Deployment", "ReplicaSet", "StatefulSet")
+_REQUIRED_FIELDS: Mapping[str, Sequence[str]] = {
+    **dict.fromkeys((*_APPS_KINDS, "Job", "ReplicationController"), _WORKLOAD_FIELDS),
+    "CronJob": [f"spec.jobTemplate.{path}" for path in _WORKLOAD_FIELDS],
+    "CustomResourceDefinition": ["spec.versions"],
+    "DeviceClass": ["spec.selectors.cel"],
+    "IPAddress": ["spec.parentRef"],
+    "MutatingAdmissionPolicy": [
+        *_POLICY_FIELDS,
+        "spec.mutations.patchType",
+        "spec.mutations.applyConfiguration|jsonPatch",
+        "spec.mutations.applyConfiguration.expression",
+        "spec.mutations.jsonPatch.expression",
+    ],
+    "MutatingAdmissionPolicyBinding": ["spec.policyName"],
+    "Pod": _POD_FIELDS,
+    "ResourceClaim": _CLAIM_FIELDS,
+    "ServiceCIDR": ["spec.cidrs"],
+    "ValidatingAdmissionPolicy": _POLICY_FIELDS,
+    "ValidatingAdmissionPolicyBinding": ["spec.policyName"],
+}
+_UPSTREAM_REQUIRED_FIELDS: Mapping[str, Sequence[str]] = {
+    **dict.fromkeys((*_APPS_KINDS, "ReplicationController"), ("spec.selector",)),
+    "CertificateSigningRequest": ["spec.request", "spec.usages"],
+    "PersistentVolume": ["spec.accessModes", "spec.capacity"],
+}
+"""The further fields that the controllers of the `kubernetes` profile need."""
+_UPSTREAM_VALID_FIELDS: Mapping[str, Sequence[str]] = {
+    "CronJob": ["spec.schedule"],
+    "HorizontalPodAutoscaler": [
+        f"spec.metrics.{source}{path}"
+        for source in ("resource", "containerResource")
+        for path in ("", ".target.averageUtilization")
+    ],
+    "Job": ["spec.completions"],
+}
+"""The fields for which being present is not the whole rule, so that the kind's own validation must accept them."""
+_INDEX = re.compile(r"\[\d+\]")
+
+
+def check_invariants(
+    obj: JsonObject, resource_type: ResourceType, cluster: ObjectReader, *, upstream: bool
+) -> list[FieldError]:
+    """Return the errors for which an object must not be stored. It must be defaulted, and in its storage version.
+
+    `upstream` means that the controllers of the `kubernetes` profile will run.
+    """
+    if resource_type.custom is not None:  # A custom kind may have the name of a built-in one.
+        return []
+    kind = resource_type.kind
+    paths = [*_REQUIRED_FIELDS.get(kind, ()), *(_UPSTREAM_REQUIRED_FIELDS.get(kind, ()) if upstream else ())]
+    errors = [error for path in paths for error in _find_missing(obj, path.split("."), "")]
+    if errors or not upstream:
+        return errors
+    if kind in _UPSTREAM_VALID_FIELDS:
+        # Validate an update that changes nothing, because that tolerates what an older server has accepted.
+        context = WriteContext(resource_type, "", obj["metadata"]["name"], "", cluster)
+        found = run_validation(lambda: resource_type.strategy.validate_update(obj, obj, context), resource_type.lenient)
+        errors = [error for error in found if _INDEX.sub("", error.field) in _UPSTREAM_VALID_FIELDS[kind]]
+    # If the selector misses the template, these kinds create pods without end. The other workloads do not.
+    if kind in ("Deployment", "ReplicaSet", "ReplicationController"):
+        selector = obj["spec"]["selector"]
+        selector = {"matchLabels": selector} if kind == "ReplicationController" else selector
+        errors += validate_template_labels(obj["spec"]["template"], selector, "spec.template")
+    return errors
+
+
+def _find_missing(parent: Any, path: Sequence[str], location: str) -> Iterator[FieldError]:
+    """Yield an error for each place below `parent`, which is at `location`, that lacks the last field of a path."""
+    if isinstance(parent, list):
+        for index, item in enumerate(parent):
+            yield from _find_missing(item, path, f"{location}[{index}]")
+        return
+    name, *rest = path
+    first, *alternatives = name.split("|")
+    field = f"{location}.{first}".removeprefix(".")
+    if rest:
+        if parent.get(name) is not None:
+            yield from _find_missing(parent[name], rest, field)
+    elif all(parent.get(each) in (None, "", []) for each in (first, *alternatives)):
+        yield required(field, "".join(f"set this or {each}" for each in alternatives))
