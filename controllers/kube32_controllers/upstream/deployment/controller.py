@@ -80,8 +80,10 @@ class _DeploymentSync:
         self._namespace: str = deployment["metadata"]["namespace"]
         self._all = sorted(replica_sets, key=lambda item: (get_creation_time(item), get_revision(item), get_name(item)))
         template = strip_hash_label(deployment["spec"]["template"])
-        # If several ReplicaSets have the current template, upstream uses the oldest.
-        self._new = next((item for item in self._all if strip_hash_label(item["spec"]["template"]) == template), None)
+        # If several ReplicaSets have the current template, upstream uses the oldest. The revision must not break a tie,
+        # because the chosen one gets the highest revision, and so they would take turns without end.
+        current = (item for item in self._all if strip_hash_label(item["spec"]["template"]) == template)
+        self._new = min(current, key=lambda item: (get_creation_time(item), get_name(item)), default=None)
         self._old = [item for item in self._all if item is not self._new]
         self._status = StatusBuilder(deployment, now)
 
