@@ -59,9 +59,11 @@ _UPSTREAM_REQUIRED_FIELDS: Mapping[str, Sequence[str]] = {
 _UPSTREAM_VALID_FIELDS: Mapping[str, Sequence[str]] = {
     "CronJob": ["spec.schedule"],
     "HorizontalPodAutoscaler": [
-        f"spec.metrics.{source}{path}"
-        for source in ("resource", "containerResource")
-        for path in ("", ".target.averageUtilization")
+        "spec.maxReplicas",
+        "spec.metrics.containerResource",
+        "spec.metrics.containerResource.target.averageUtilization",
+        "spec.metrics.resource",
+        "spec.metrics.resource.target.averageUtilization",
     ],
     "Job": ["spec.completions"],
 }

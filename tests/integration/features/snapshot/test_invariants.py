@@ -14,7 +14,7 @@ import yaml
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.serializer.decode import decode_value
 from kube32_sim.apimachinery.strategy import WriteContext
-from kube32_sim.client import DEPLOYMENTS, PODS
+from kube32_sim.client import DEPLOYMENTS, PODS, REPLICA_SETS
 from kube32_sim.cluster.engine import Engine
 from kube32_sim.features.snapshot.invariants import check_invariants
 from kube32_sim.options import CommandError
@@ -144,6 +144,7 @@ BROKEN = [
     ("PersistentVolume", "spec.accessModes", None),
     ("PersistentVolume", "spec.capacity", None),
     ("HorizontalPodAutoscaler", "spec.metrics.0.resource", "spec.metrics[0].resource"),
+    ("HorizontalPodAutoscaler", "spec.maxReplicas", None),
     ("DeviceClass", "spec.selectors.0.cel", "spec.selectors[0].cel"),
     ("CustomResourceDefinition", "spec.versions", None),
     ("ValidatingAdmissionPolicy", "spec.paramKind.kind", None),
@@ -211,6 +212,18 @@ async def test_fields_that_controllers_can_do_without_crash_nothing():
     async with upstream_cluster() as cluster:
         await load_objects(cluster, [NODES[0], token, pod, address])
         await replace_pods(cluster)
+
+
+async def test_deployment_chooses_between_replica_sets_of_equal_age_and_template_by_name():
+    objects = [workload("web", 0), *(workload("web", 0, "ReplicaSet") for _ in range(2))]
+    for replica_set, name in zip(objects[1:], ["web-a", "web-b"], strict=True):
+        replica_set["metadata"] |= {"name": name, "labels": {"app": "web"}}
+    async with upstream_cluster() as cluster:
+        await load_objects(cluster, objects)
+        await cluster.advance(5)
+        chosen, other = (await cluster.client.list(REPLICA_SETS)).items
+    assert chosen["metadata"]["annotations"]["deployment.kubernetes.io/revision"] == "1"
+    assert "annotations" not in other["metadata"]
 
 
 def test_preview_reads_a_status_condition_without_a_type(run_cli, tmp_path):
