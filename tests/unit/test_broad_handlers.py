@@ -38,7 +38,10 @@ REASONS = {
     "storage/etcd/watcher.py": ["gRPC raises many types. `/readyz` fails until the watch works again."],
     "storage/sqlite/journal.py": ["The writes fail, and so does `/readyz` until the disk works again."],
     "storage/watch.py": ["A client's connection has failed, which ends its watch."],
-    "testing/preload.py": ["A library is broken. A cluster that needs it imports it again."],
+    "testing/preload.py": [
+        "A library is broken. A cluster that needs it imports it again.",
+        "The library is broken or missing. A cluster that needs it reports that.",
+    ],
 }
 
 
