@@ -22,7 +22,7 @@ from kube32_sim.apis.apps.validation import validate_template_labels
 # In these tables, a path has no list indexes and applies to each item. It does not apply if its parent is absent.
 # `a|b` requires one of the two fields.
 _POD_FIELDS = ("spec.containers", "spec.containers.name")
-_WORKLOAD_FIELDS = ("spec.template", *(f"spec.template.{path}" for path in _POD_FIELDS))
+_WORKLOAD_FIELDS = ("spec", "spec.template", "spec.template.spec", *(f"spec.template.{path}" for path in _POD_FIELDS))
 _POLICY_FIELDS = ("spec.matchConstraints", "spec.paramKind.apiVersion", "spec.paramKind.kind")
 _CLAIM_FIELDS = (
     "spec.devices.requests.exactly|firstAvailable",
@@ -65,7 +65,6 @@ _UPSTREAM_VALID_FIELDS: Mapping[str, Sequence[str]] = {
         "spec.metrics.resource",
         "spec.metrics.resource.target.averageUtilization",
     ],
-    "Job": ["spec.completions"],
 }
 """The fields for which being present is not the whole rule, so that the kind's own validation must accept them."""
 _INDEX = re.compile(r"\[\d+\]")
@@ -90,6 +89,8 @@ def check_invariants(
         context = WriteContext(resource_type, "", obj["metadata"]["name"], "", cluster)
         found = run_validation(lambda: resource_type.strategy.validate_update(obj, obj, context), resource_type.lenient)
         errors = [error for error in found if _INDEX.sub("", error.field) in _UPSTREAM_VALID_FIELDS[kind]]
+    if kind == "Job" and obj["spec"].get("completionMode") == "Indexed" and "completions" not in obj["spec"]:
+        errors.append(required("spec.completions", "when completion mode is Indexed"))
     # If the selector misses the template, these kinds create pods without end. The other workloads do not.
     if kind in ("Deployment", "ReplicaSet", "ReplicationController"):
         selector = obj["spec"]["selector"]

@@ -224,7 +224,7 @@ class StateLoader:
         if kind == "Namespace" and not self._state.server_profile:
             obj = translate_project_selector(obj)
         # The API server generates a selector for every Job, so only a handwritten one lacks it. Add an equivalent.
-        if kind == "Job" and "selector" not in obj["spec"]:
+        if kind == "Job" and get_nested(obj, "spec.template") and "selector" not in obj["spec"]:
             selector = {"matchLabels": {"job-name": get_name(obj)}}
             template = obj["spec"]["template"]
             labels = (get_nested(template, "metadata.labels") or {}) | selector["matchLabels"]

@@ -92,12 +92,14 @@ async def test_snapshot_with_random_fields_removed_is_refused_or_runs(export, se
 
 
 @pytest.mark.parametrize("seed", seeds(range(choose_size(25, long=200))))
-def test_preview_with_random_fields_removed_gives_an_answer(export, seed, run_cli, tmp_path):
+def test_preview_with_random_fields_removed_does_not_crash(export, seed, run_cli, tmp_path):
     state = write_export(tmp_path / "state.json", remove_random_fields(export, seed))
     app = write_export(tmp_path / "app.json", [workload("new", 2)])
     for question in (["-f", app], ["--drain", "b"], ["--survive", "node"]):
         result = run_cli("preview", "--nodes", state, "--profile", "kubernetes", *question)
-        assert result.stdout, result.stderr
+        assert "this is a bug in kube32-sim" not in result.stderr
+        # Without its rules, an admission policy applies to nodes too.
+        assert result.stdout or "could not be cordoned" in result.stderr, result.stderr
 
 
 @pytest.mark.parametrize("removed", ["nothing", "status", "metadata.uid", "metadata.ownerReferences"])
