@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kube32_sim.apimachinery.meta import get_annotations, get_namespace_and_name
+from kube32_sim.apimachinery.meta import find_condition, get_annotations, get_namespace_and_name, get_revision
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import (
     is_finished,
@@ -20,6 +20,15 @@ from kube32_sim.kubelet.state.pod import AdvanceResult
 
 # A pod keeps at most this many intermediate statuses that wait to be published. Older ones are dropped.
 MAX_CHECKPOINTS = 100
+
+
+def _get_arrival_sort_key(pod: JsonObject) -> tuple[str, int]:
+    """Return a sort key that orders pods by when they got their node.
+
+    That time has whole seconds. Within one, the revisions give the order, unless a pod has been edited since.
+    """
+    bound = find_condition(pod, "PodScheduled").get("lastTransitionTime")
+    return bound or pod["metadata"].get("creationTimestamp") or "", get_revision(pod)
 
 
 class PodManager:
@@ -68,7 +77,8 @@ class PodManager:
         listed = set(map(get_namespace_and_name, pods))
         for worker in [worker for worker in self._pods if worker.runtime.key not in listed]:
             self._pods.remove(worker)
-        for pod in pods:
+        # A list is sorted by name, but the pod that arrived first gets the resources if they do not suffice for all.
+        for pod in sorted(pods, key=_get_arrival_sort_key):
             self._observe(CachedPod(pod))
         self.requeue_all()
 

@@ -69,7 +69,7 @@ async def find_container_problems(cluster: ClusterCopy, pods: Iterable[JsonObjec
     if not watched:
         return []
 
-    async with cluster.trial(watched_pods=frozenset(chain.from_iterable(watched.values()))):
+    async with cluster.trial(watched_pods=dict.fromkeys(chain.from_iterable(watched.values()))):
         await cluster.clock.advance(STARTUP_PERIOD)
         for workload, keys in watched.items():
             problems += _collect_problems(cluster, workload, keys)
