@@ -163,7 +163,6 @@ class Scheduler(SweepingController):
     Attributes:
         on_attempt: Called before each decision about a pod. Previews record the reasons with it.
         on_preemption: Called with a pod and its victims, just before they are evicted.
-        is_held_back: If set, the pending pods for which it is true are not tried yet.
         preemptions: The history of each pending pod that has preempted others, by its UID.
     """
 
@@ -178,9 +177,9 @@ class Scheduler(SweepingController):
         self.metrics = SchedulingMetrics()
         self.on_attempt: Callable[[JsonObject, PodInfo], None] = lambda pod, info: None
         self.on_preemption: Callable[[PodInfo, list[JsonObject]], None] = lambda info, victims: None
-        self.is_held_back: Callable[[JsonObject], bool] | None = None
         self.preemptions: dict[str, PreemptionHistory] = {}
         self._interval = interval
+        self._is_held_back: Callable[[JsonObject], bool] = lambda pod: False
         self._attempt_counts: dict[Attempt, int] = {}
         self._last_sweep_position = -1
         self._last_reported: tuple[int, str, int] | tuple[()] = ()
@@ -201,6 +200,13 @@ class Scheduler(SweepingController):
         store.subscribe(
             self.cache.observe, [NODES.group_resource, PODS.group_resource, *related], [NODES.group_resource]
         )
+
+    def hold_back(self, predicate: Callable[[JsonObject], bool]) -> None:
+        """Do not try the pending pods for which `predicate` is true, and release any others that were held back."""
+        self._is_held_back = predicate
+        # The next pass must try the released pods in queue order, even if nothing changes. Otherwise, the pod whose
+        # retry happens to be due first would take the room of an older one.
+        self._last_sweep_position = -1
 
     def handles(self, pod: JsonObject) -> bool:
         """Return whether the pod is waiting for this scheduler."""
@@ -294,7 +300,7 @@ class Scheduler(SweepingController):
         pod = lister.get(PODS, namespace, name)
         if info is None or pod is None or pod["metadata"].get("uid", "") != info.uid:
             return ReconcileResult()  # The pod was bound, deleted or replaced.
-        if self.is_held_back is not None and self.is_held_back(pod):
+        if self._is_held_back(pod):
             return ReconcileResult(requeue_at=now + HOLD_INTERVAL)
         self.on_attempt(pod, info)
         return self._pace_preemption(info, self._try_pending_pod(pod, info, lister, now), lister, now)

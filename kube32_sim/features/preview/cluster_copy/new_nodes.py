@@ -140,7 +140,7 @@ def _rename_labels(labels: Mapping[str, str], old: str, new: str) -> dict[str, s
 
 async def add_nodes(cluster: ClusterCopy, templates: Mapping[str, NodeTemplate]) -> None:
     """Add a node for each name, and settle. Their DaemonSet pods are scheduled before other pending pods."""
-    cluster.scheduler.is_held_back = lambda pod: not is_daemon_pod(pod) or cluster.has_given_up_preempting(pod)
+    cluster.scheduler.hold_back(lambda pod: not is_daemon_pod(pod) or cluster.has_given_up_preempting(pod))
     # A trial leaves the controllers stopped. Start them first, or they would take the new nodes for existing ones.
     await cluster.catch_up()
     for name, template in templates.items():
@@ -154,7 +154,7 @@ async def add_nodes(cluster: ClusterCopy, templates: Mapping[str, NodeTemplate])
             await _add_running_pod(cluster, pod, f"{get_name(pod).removesuffix(f'-{template.name}')}-{name}", name)
             cluster.warnings.add(Kind.NEW_NODE_RUNS_PODS, get_name(pod))
     await cluster.settle()
-    cluster.scheduler.is_held_back = cluster.has_given_up_preempting
+    cluster.scheduler.hold_back(cluster.has_given_up_preempting)
     await cluster.settle()
 
 

@@ -165,7 +165,7 @@ class ClusterCopy:
         self.scheduler = self._control_plane.scheduler
         self.scheduler.on_attempt = self._observe_attempt
         self.scheduler.on_preemption = self._observe_preemption
-        self.scheduler.is_held_back = self.has_given_up_preempting
+        self.scheduler.hold_back(self.has_given_up_preempting)
         self.registry = self._control_plane.registry
         self.client = self._control_plane.client
         self.store = self.registry.store
@@ -244,8 +244,8 @@ class ClusterCopy:
     ) -> AsyncIterator[Experiment]:
         """Run an experiment, and then restore every object. Trials can be nested.
 
-        See `RunScope` for the arguments. The watched pods start again from the beginning. The trial's warnings are
-        discarded with it, unless `keep_warnings` is set.
+        See `RunScope` for the arguments. The watched pods start again from the beginning, in their order. The trial's
+        warnings are discarded with it, unless `keep_warnings` is set.
         """
         await self._stop()
         log = ChangeLog(self.store, self.scheduler.algorithm)
