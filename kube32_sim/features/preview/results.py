@@ -142,6 +142,7 @@ class Placement:
         omitted: Number of node results that `limit_results` dropped.
         message_gives_reason: Whether `message` says why the pod skipped the scheduler or had to preempt others,
             instead of only repeating the pod and its node.
+        replacement: The pod that runs on `node` after a later pod has preempted this one, if it starts there.
     """
 
     pod: CandidatePod
@@ -154,11 +155,17 @@ class Placement:
     note: str = ""
     omitted: int = 0
     message_gives_reason: bool = False
+    replacement: JsonObject | None = None
 
     @property
     def would_run(self) -> bool:
-        """Whether the pod gets a node, and starts and stays there."""
-        return bool(self.node) and not self.note
+        """Whether the pod gets a node and starts there. A pod that is preempted counts if its replacement does."""
+        return self.replacement is not None or (bool(self.node) and not self.note)
+
+    @property
+    def final_pod(self) -> JsonObject:
+        """The replacement, or else the pod itself. Use this to find the pod in the copy, because names can differ."""
+        return self.replacement or self.pod.obj
 
 
 @dataclass(frozen=True, slots=True)

@@ -53,6 +53,11 @@ def is_waiting_for_room(pod: JsonObject) -> bool:
     return not is_finished(pod) and not reasons.isdisjoint((INSUFFICIENT_MEMORY, BUS_IN_USE))
 
 
+def is_refused_by_kubelet(pod: JsonObject) -> bool:
+    """Return whether the kubelet of a bound pod has rejected or evicted it, or makes it wait for room."""
+    return bool(pod["status"].get("reason")) or is_waiting_for_room(pod)
+
+
 def is_running_but_unready(pod: JsonObject) -> bool:
     return pod["status"].get("phase") == "Running" and bool(describe_startup_problem(pod))
 

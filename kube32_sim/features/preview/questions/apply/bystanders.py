@@ -74,7 +74,7 @@ class BystanderCheck:
         await cluster.settle()
         placements = PlacementReporter(cluster, {}).list_placements()
         reasons = {item.pod.workload: item.note or item.message for item in placements if not item.would_run}
-        await check_replacements(cluster, [item.pod.obj for item in placements if item.would_run])
+        await check_replacements(cluster, [item.final_pod for item in placements if item.would_run])
         return reasons, [warning for warning in cluster.warnings if warning.kind is Kind.REPLACEMENT_MAY_FAIL]
 
     async def _revert(self) -> None:

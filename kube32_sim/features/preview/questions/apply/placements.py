@@ -20,7 +20,7 @@ from kube32_sim.features.preview.cluster_copy.change_log import (
     list_workload_pods,
     without_node,
 )
-from kube32_sim.features.preview.cluster_copy.pod_roles import describe_startup_problem, is_waiting_for_room
+from kube32_sim.features.preview.cluster_copy.pod_roles import describe_startup_problem, is_refused_by_kubelet
 from kube32_sim.features.preview.cluster_copy.running import MAX_FAILED_PODS, ClusterCopy
 from kube32_sim.features.preview.results import CandidatePod, Placement, Victim, Workload
 from kube32_sim.features.preview.scheduling.node_results import get_skip_reason
@@ -197,18 +197,22 @@ class PlacementReporter:
             if uid in log.preemptors and uid in log.deleted:
                 yield replace(self._describe_victim(victim), is_direct=uid in chosen or log.preemptors[uid] == pod.key)
 
+    def _find_last_replacement(self, pod: JsonObject) -> str:
+        """Return the UID of a pod's last replacement, or else its own. A replacement can be preempted or fail too."""
+        uid: str = pod["metadata"]["uid"]
+        while uid in self._log.replacements:
+            uid = self._log.replacements[uid]
+        return uid
+
     def _describe_victim(self, victim: JsonObject) -> Victim:
         log = self._log
-        uid = original = victim["metadata"]["uid"]
-        # Follow the chain to the last replacement, because a replacement can be preempted too.
-        while uid in log.replacements:
-            uid = log.replacements[uid]
+        uid = self._find_last_replacement(victim)
         result = Victim(get_namespaced_name(victim), victim["spec"].get("priority", 0))
-        if uid == original or log.created[uid].is_deleted:
+        if uid == victim["metadata"]["uid"] or log.created[uid].is_deleted:
             return replace(result, phase="Deleted")
         node = log.created[uid].latest.get_field_value("spec.nodeName")
         pod = log.created[uid].latest.get_object()
-        if node and (pod["status"].get("reason") or is_waiting_for_room(pod)):
+        if node and is_refused_by_kubelet(pod):
             reason = f"{node} rejects the pod: {describe_startup_problem(pod, '')}"
             self._cluster.warnings.add(Kind.POD_NOT_RUNNING, log.created[uid].workload.display_name, reason=reason)
             is_lost = is_finished(pod) and get_controller_of(pod) is None
@@ -223,6 +227,11 @@ class PlacementReporter:
         message = f"Preempted by {preemptor} on node {placement.node}"
         if victim.node:
             message = f"Successfully assigned {victim.pod} to {victim.node}"
+            record = self._log.created[self._find_last_replacement(pod)]
+            if problem := self._check_startup(record.latest.get_object()):
+                note += f"; {problem}"
+            else:
+                placement = replace(placement, replacement=record.admitted)
         elif victim.phase == "Pending":
             note += ", now pending"
         return replace(
@@ -231,11 +240,8 @@ class PlacementReporter:
 
     def _check_startup(self, pod: JsonObject) -> str:
         """Return why a bound pod is not running, or ""."""
-        uid = pod["metadata"]["uid"]
         # A Job replaces a failed pod. If its last pod succeeded, the earlier failures do not count.
-        while uid in self._log.replacements:
-            uid = self._log.replacements[uid]
-        retry = self._log.created.get(uid)
+        retry = self._log.created.get(self._find_last_replacement(pod))
         if retry is not None and retry.latest.get_field_value("status.phase") == "Succeeded":
             return ""
         problem = describe_startup_problem(pod, self._log.pod_warnings.get(pod["metadata"]["uid"], ""))

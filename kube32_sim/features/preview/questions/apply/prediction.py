@@ -109,8 +109,7 @@ async def predict(
 
 def _list_started_pods(cluster: ClusterCopy, placements: Iterable[Placement]) -> list[JsonObject]:
     """Return the new pods that run, other than hooks, whose containers have already been checked."""
-    pods = (item.pod for item in placements if item.would_run)
-    return [pod.obj for pod in pods if pod.workload not in cluster.scope.hooks]
+    return [item.final_pod for item in placements if item.would_run and item.pod.workload not in cluster.scope.hooks]
 
 
 class Application:

@@ -162,7 +162,7 @@ def _check_boards(cluster: ClusterCopy, placements: Sequence[Placement]) -> None
         return cluster.registry.lookup.get(NODES, "", name)
 
     stuck = [item.pod.obj for item in placements if not item.would_run]
-    started = [(item.node, item.pod.obj) for item in placements if item.would_run]
+    started = [(item.node, item.final_pod) for item in placements if item.would_run]
     from_server = {warning.get_field("text") for warning in cluster.warnings if warning.kind is Kind.SERVER}
     state = cluster.state
     for hint in collect_hints(

@@ -181,7 +181,7 @@ class CapacityAnalysis:
         prediction = await predict(self._cluster, everything, scripts=False)
         if has_identities and not self._has_run_scripts:
             self._has_run_scripts = True
-            pods = [item.pod.obj for item in prediction.placements if item.would_run]
+            pods = [item.final_pod for item in prediction.placements if item.would_run]
             for problem in await find_container_problems(self._cluster, pods):
                 self._warnings.add(Kind.POD_FAILED, problem.workload.display_name, problem=problem.text)
             self._warnings.extend(item for item in self._cluster.warnings if item.kind is Kind.NOT_CHECKED)

@@ -124,6 +124,7 @@ class PodPlacer:
         message = f"Preempted by {preemptor} on node {placement.node}"
         if node:
             message = f"Successfully assigned {format_namespaced_name(placement.pod.obj)} to {node}"
+            placement = replace(placement, replacement=placement.pod.obj)
         return replace(placement, node=node, score=None, message=message, tied=(), note=note)
 
     def _record_victim(self, pod: Pod, preemptor: str) -> Victim:
