@@ -205,7 +205,7 @@ class CapacityPlanner:
                 return
             self.rounds.append(bound_pods)
             is_unlimited = self._limit is None and len(self.rounds) == _MAX_EMPTY_ROUNDS
-            if is_unlimited and not any(map(self._consumes_capacity, self.templates)):
+            if is_unlimited and not any(map(self._consumes_capacity, bound_pods)):
                 break
         self.bounded = False
 
@@ -223,10 +223,12 @@ class CapacityPlanner:
                 self._progress(1)
         return bound_pods
 
-    def _consumes_capacity(self, template: Template) -> bool:
-        spec = self.scheduler.get_spec(template.pod.obj)
+    def _consumes_capacity(self, pod: BoundPod) -> bool:
+        if self.scheduler.is_upstream or pod.node in self.scheduler.kubelet_nodes:
+            return True  # kube-scheduler counts pods, and a board charges memory even to a pod that requests none.
+        spec = pod.entry.spec
         # Every pod has a charge, so only the amounts before it tell whether the pod requests something.
-        return self.scheduler.is_upstream or any(spec.request.amounts[: HELD_INDEX.memory]) or bool(spec.anti_terms)
+        return any(spec.request.amounts[: HELD_INDEX.memory]) or bool(spec.anti_terms)
 
     def _build_stop_reason(self, template: Template, rejection: str) -> StopReason:
         obj = template.pod.obj
