@@ -176,8 +176,16 @@ class DryRunScheduler:
             name for name in self.table.nodes if name not in rejected and not self.find_kubelet_rejection(obj, name)
         )
 
+    def would_start(self, obj: JsonObject) -> bool:
+        """Return whether a pod would start on the node that the algorithm selects for it, or would preempt others."""
+        decision = self.algorithm.decide(self.get_spec(obj))
+        return not self.find_kubelet_rejection(obj, decision.node) if decision.node else bool(decision.nominated)
+
     def can_run(self, obj: JsonObject) -> bool:
-        """Return whether at least one node could run a pod, allowing preemption if the algorithm supports it."""
+        """Return whether at least one node could run a pod, allowing preemption if the algorithm supports it.
+
+        The algorithm may select another node, so confirm the answer with `would_start` or in the copy.
+        """
         spec = self.get_spec(obj)
         best = self.algorithm.select_node(spec)
         if best is None:

@@ -19,6 +19,7 @@ from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.features.preview.accounting.audit import Audit
 from kube32_sim.features.preview.accounting.census import take_census
 from kube32_sim.features.preview.cluster_copy.change_log import find_workload, list_workload_pods
+from kube32_sim.features.preview.cluster_copy.pod_roles import is_refused_by_kubelet
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.questions.explain.node_changes import (
     propose_node_additions,
@@ -89,7 +90,7 @@ async def explain_placement(cluster: ClusterCopy, placement: Placement) -> Expla
 
     Raises PreviewError if the profile does not support a node or pod.
     """
-    candidate = placement.pod
+    candidate = replace(placement.pod, obj=placement.final_pod)
     stored = cluster.store.get(PODS, candidate.key)
     # The pod is absent if admission denied it, or if it belongs to a hook that has been deleted again.
     if stored is None:
@@ -116,7 +117,7 @@ async def explain_placement(cluster: ClusterCopy, placement: Placement) -> Expla
 
 
 def _check_other_replicas(cluster: ClusterCopy, pod: JsonObject) -> None:
-    """Warn if other pods of the workload are pending, missing or still to be updated."""
+    """Warn if other pods of the workload are pending, refused by their kubelets, missing or still to be updated."""
     workload = find_workload(cluster.store, pod)
     key = f"{workload.namespace}/{workload.name}"
     owner = cluster.store.get(SCHEDULING_KINDS[workload.kind], key) if workload.kind in WORKLOAD_KINDS else None
@@ -125,7 +126,8 @@ def _check_other_replicas(cluster: ClusterCopy, pod: JsonObject) -> None:
     pods = list_workload_pods(cluster.store, owner)
     revision = {label: get_labels(pod).get(label) for label in ("pod-template-hash", REVISION_LABEL)}
     updated = (other for other in pods if all(other.labels.get(label) == value for label, value in revision.items()))
-    placed = sum(bool(other.get_field_value("spec.nodeName")) for other in updated)
+    bound = (other.get_object() for other in updated if other.get_field_value("spec.nodeName"))
+    placed = sum(not is_refused_by_kubelet(other) for other in bound)
     if (get_nested(owner.get_object(), "spec.replicas") or len(pods)) - placed > 1:
         cluster.warnings.add(Kind.OTHER_REPLICAS, workload.display_name)
 
@@ -160,8 +162,6 @@ class _ChangeSearch:
         scheduler = self._scheduler
         pod = self._pod
         found: list[ProposedChange] = []
-        for change in propose_pod_changes(scheduler, pod):
-            found += await self._try(change)
         fixes = list(propose_node_fixes(self._state, scheduler, pod))
         for limit, changes in (
             (MAX_SUGGESTIONS, (change for change in fixes if change.kind == "uncordon")),
@@ -174,6 +174,10 @@ class _ChangeSearch:
                 found += await self._try(change)
                 if len(found) == enough:
                     break
+        # These come last, because they create the pod again. Even after the trial, it is then behind the other pending
+        # pods of the same second in the scheduler's queue.
+        for change in propose_pod_changes(scheduler, pod):
+            found += await self._try(change)
         return found
 
     async def find_pair(self) -> tuple[ProposedChange, ...]:

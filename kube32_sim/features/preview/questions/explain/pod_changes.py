@@ -12,6 +12,7 @@ from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod import REQUIRED
 from kube32_sim.apis.core.pod.requests import get_container_requests_or_limits
+from kube32_sim.apiserver.admission.plugins.wasm_overhead import set_overhead
 from kube32_sim.features.amounts import format_quantity
 from kube32_sim.features.preview.cluster_copy.new_nodes import NodeTemplate
 from kube32_sim.features.preview.scheduling.dry_run import DryRunScheduler
@@ -117,21 +118,33 @@ class ContainerRequest:
         return format_quantity(self.resource, amount)
 
     def with_amount(self, pod: JsonObject, amount: int) -> JsonObject:
-        """Return a copy of the pod with this request changed. An extended resource's limit changes with it."""
+        """Return a copy of the pod with this request changed.
+
+        The limit changes with it where validation demands that: if it would be lower, or is an extended resource's.
+        """
         containers = list(pod["spec"][self.kind])
         container = containers[self.index]
         resources = dict(container.get("resources") or {})
         resources["requests"] = resources.get("requests") or resources.get("limits")
-        for part in ("requests", "limits"):
+        limit = (resources.get("limits") or {}).get(self.resource)
+        changes_limit = limit is not None and ("/" in self.resource or _parse_amount(self.resource, limit) < amount)
+        for part in ("requests", "limits") if changes_limit else ("requests",):
             amounts = dict(resources.get(part) or {})
-            if part == "limits" and not ("/" in self.resource and self.resource in amounts):
-                continue
             amounts[self.resource] = self.format_amount(amount)
             if not amount and "/" in self.resource:
                 del amounts[self.resource]
             resources[part] = amounts
         containers[self.index] = {**container, "resources": resources}
         return {**pod, "spec": {**pod["spec"], self.kind: containers}}
+
+
+def _parse_amount(resource: str, text: object) -> int:
+    """Return a quantity in the units of `ContainerRequest.amount`, or 0 if it is invalid."""
+    try:
+        nanos = quantity.parse(str(text)).nanos
+    except quantity.QuantityError:
+        return 0
+    return -(-nanos // NANOS_PER_UNIT.get(resource, quantity.NANO))
 
 
 def list_container_requests(pod: JsonObject, *, defaults: Mapping[str, int]) -> list[ContainerRequest]:
@@ -145,11 +158,7 @@ def list_container_requests(pod: JsonObject, *, defaults: Mapping[str, int]) -> 
         for index, container in enumerate(pod["spec"].get(kind) or ()):
             for resource, text in get_container_requests_or_limits(container).items():
                 has_memory = has_memory or resource == "memory"
-                try:
-                    nanos = quantity.parse(str(text)).nanos
-                except quantity.QuantityError:
-                    continue
-                amount = -(-nanos // NANOS_PER_UNIT.get(resource, quantity.NANO))
+                amount = _parse_amount(resource, text)
                 if amount > 0:
                     requests.append(
                         ContainerRequest(kind, index, str(container.get("name", "")), resource, amount, str(text))
@@ -187,23 +196,32 @@ def propose_reductions(scheduler: DryRunScheduler, pod: JsonObject, only: str = 
 
 
 def _find_largest_fitting_amount(scheduler: DryRunScheduler, request: ContainerRequest, pod: JsonObject) -> int | None:
-    """Return the largest reduced amount of a request with which the pod can run, or None if there is none.
-
-    A binary search is exact here, because lowering a request never excludes a node.
-    """
+    """Return the largest reduced amount of a request with which the pod can run, or None if there is none."""
     # If the scheduler has a default for this resource, a request of 0 selects that default, so start at 1.
     lowest = int(request.resource in scheduler.policy.defaults)
-    if not scheduler.can_run(request.with_amount(pod, lowest)):
+    resize = partial(_resize, scheduler, request, pod)
+    if not scheduler.can_run(resize(lowest)):
         return None
-    return _bisect_amount(scheduler, request, pod, lowest, request.amount)
+    # This search is exact, because lowering a request never excludes a node.
+    largest = _bisect_amount(lambda amount: scheduler.can_run(resize(amount)), lowest, request.amount)
+    if not scheduler.would_start(resize(largest)):
+        # The scheduler goes by requests, and prefers a board that has less memory free than those suggest.
+        largest = _bisect_amount(lambda amount: scheduler.would_start(resize(amount)), lowest, largest)
+    return largest
 
 
-def _bisect_amount(
-    scheduler: DryRunScheduler, request: ContainerRequest, pod: JsonObject, fits: int, fails: int
-) -> int:
-    """Return the largest amount from `fits` up to, but not including, `fails` with which the pod can run."""
+def _resize(scheduler: DryRunScheduler, request: ContainerRequest, pod: JsonObject, amount: int) -> JsonObject:
+    """Return the pod as it would be admitted with another amount. A firmware's overhead depends on the pod's memory."""
+    resized = request.with_amount(pod, amount)
+    if scheduler.rules.firmware.sets_overhead and not scheduler.is_upstream:
+        set_overhead(resized)
+    return resized
+
+
+def _bisect_amount(is_small_enough: Callable[[int], bool], fits: int, fails: int) -> int:
+    """Return the largest amount from `fits` up to, but not including, `fails` that is small enough."""
     larger = range(fits + 1, min(fails, _SEARCH_LIMIT))
-    return fits + bisect_left(larger, True, key=lambda amount: not scheduler.can_run(request.with_amount(pod, amount)))
+    return fits + bisect_left(larger, True, key=lambda amount: not is_small_enough(amount))
 
 
 def _build_reduction(pod: JsonObject, request: ContainerRequest, amount: int) -> ProposedChange:
@@ -225,17 +243,21 @@ def _build_reduction(pod: JsonObject, request: ContainerRequest, amount: int) ->
 
 
 def compute_request_headroom(scheduler: DryRunScheduler, pod: JsonObject) -> list[tuple[ContainerRequest, int]]:
-    """Return each resource request with the largest amount at which the pod still fits.
+    """Return each resource request with the largest amount at which the pod would still start.
 
     The requests with the least relative headroom come first. Requests that can grow without limit are omitted.
     """
+
+    def starts_with(request: ContainerRequest, amount: int) -> bool:
+        return scheduler.would_start(_resize(scheduler, request, pod, amount))
+
     headroom = []
     for request in list_container_requests(pod, defaults=scheduler.policy.defaults):
         fits = request.amount
-        while 2 * fits < _SEARCH_LIMIT and scheduler.can_run(request.with_amount(pod, 2 * fits)):
+        while 2 * fits < _SEARCH_LIMIT and starts_with(request, 2 * fits):
             fits *= 2
         if 2 * fits < _SEARCH_LIMIT:
-            headroom.append((request, _bisect_amount(scheduler, request, pod, fits, 2 * fits)))
+            headroom.append((request, _bisect_amount(partial(starts_with, request), fits, 2 * fits)))
     return sorted(headroom, key=lambda item: (item[1] - item[0].amount) / item[0].amount)
 
 
