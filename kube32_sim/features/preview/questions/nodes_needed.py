@@ -21,6 +21,7 @@ from kube32_sim.features.preview.cluster_copy.opening import open_copy
 from kube32_sim.features.preview.cluster_copy.pod_roles import (
     describe_startup_problem,
     is_driver_pod,
+    is_refused_by_kubelet,
     is_tied_to_node,
     is_waiting_for_room,
 )
@@ -38,6 +39,8 @@ from kube32_sim.storage.objects import StoredObject
 
 # The search gives up at this many new nodes.
 MAX_NODES = 2048
+# A trial with plenty of nodes may always add this many, so that each pod of a small change can have a node of its own.
+_MIN_PLENTY = 16
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,21 +86,30 @@ async def count_needed_nodes(
     and their positions can waste room or violate the affinity of the others. If that may be the case, the search is
     repeated with the nodes added first, and the better result is returned with a warning about the order.
 
+    A search stops when further nodes do not help at once, although many more of them may. So before the answer is no,
+    one trial adds plenty of nodes first, unless a pod would not fit even then.
+
     Raises PreviewError if a manifest is rejected.
     """
     new_nodes: dict[str, NodeTemplate] = {}
     application, pending = await _apply_and_add_nodes(cluster, manifests, new_nodes, progress)
     result = await _describe(cluster, application, pending, new_nodes)
-    if not _may_depend_on_order(cluster, result, new_nodes):
+    depends_on_order = _may_depend_on_order(cluster, result, new_nodes)
+    # `list_node_templates` groups nodes by the labels that pending pods select. Call it on `cluster`, because the
+    # manifests have not been applied to `fresh`, which therefore lacks their pending pods.
+    templates = [item for item in list_node_templates(cluster) if item.name not in new_nodes] if result.unplaced else []
+    plenty = _count_plenty_of_nodes(cluster, len(templates)) if templates else 0
+    if not depends_on_order and not plenty:
         return result
 
     async with open_copy(cluster.state, cluster.profile.scheduler, cluster.factory, manifests) as fresh:
         if result.unplaced:
-            # `list_node_templates` groups nodes by the labels that pending pods select. Call it on `cluster`, because
-            # the manifests have not been applied to `fresh`, which therefore lacks their pending pods.
-            templates = [template for template in list_node_templates(cluster) if template.name not in new_nodes]
-            found = await _NodeSearch(fresh, templates, progress, manifests).run()
-            fresh.warnings.add(Kind.NODE_ORDER, result.unplaced, when="before", outcome="there is no room for")
+            search = _NodeSearch(fresh, templates, progress, manifests)
+            found = await search.run() if depends_on_order else {}
+            if plenty and not search.has_succeeded:
+                found = await search.try_plenty(plenty) or found
+            if manifests:
+                fresh.warnings.add(Kind.NODE_ORDER, result.unplaced, when="before", outcome="there is no room for")
         else:
             async with fresh.trial():
                 await add_nodes(fresh, new_nodes)
@@ -171,7 +183,7 @@ async def _describe(
     placements = {item.pod.key: item for item in (*denied, *retried, *prediction.placements)}
     failing = {key: item for key, item in placements.items() if not item.would_run}
     failures = replace(prediction, placements=(), unstarted=0).list_problems()
-    failures += await check_containers(cluster, [item.pod.obj for item in retried if item.would_run])
+    failures += await check_containers(cluster, [item.final_pod for item in retried if item.would_run])
     report_reasons(cluster, failing.values())
     report_moved_victims(cluster, placements.values())
     # Another board could still help a driver, if the pods that take its room went there.
@@ -213,6 +225,34 @@ def _may_depend_on_order(cluster: ClusterCopy, result: NodesNeeded, new_nodes: M
     # Without affinity, the pods of one workload fill the nodes alike in any order.
     workloads = {record.workload for record in records if not _is_for_new_node(record, new_nodes)}
     return bool(new_nodes) and (has_affinity or len(workloads) > 1)
+
+
+def _count_plenty_of_nodes(cluster: ClusterCopy, types: int) -> int:
+    """Return how many nodes of each type leave ample room, or 0 if the pods lack something other than room."""
+    log = cluster.experiment.log
+    pods = list(filter(None, map(cluster.store.get_by_uid, {**log.created, **log.decisions})))
+    displaced = len(log.preemptors) + sum(is_refused_by_kubelet(pod.get_object()) for pod in pods)
+    if not (displaced or cluster.scheduler.cache.waiting) or not _would_pending_pods_fit(cluster, without=pods):
+        return 0
+    movable = [pod for pod in pods if _has_movable_pod([pod])]
+    hosts = {pod.get_field_value("spec.nodeName") for pod in movable} - {""}
+    # A node for every pod would make a large trial slow, so only spread the pods over twice as many nodes.
+    total = min(max(len(hosts) + displaced, _MIN_PLENTY), MAX_NODES)
+    return min(len(movable) + len(log.preemptors), max(1, total // types))
+
+
+def _would_pending_pods_fit(cluster: ClusterCopy, *, without: Iterable[StoredObject]) -> bool:
+    """Return whether all pending pods would get a node if the other pods had gone elsewhere."""
+    cache = cluster.scheduler.cache
+    with cache.transaction():
+        for entry in filter(None, (cache.get_assigned_pod(pod.key) for pod in without)):
+            cache.forget(entry)
+        for pod in cache.waiting.values():
+            best = cluster.scheduler.algorithm.select_node(pod.requirements.spec)
+            if best is None:
+                return False
+            cache.assume(cache.new_pod(pod.requirements.spec), best[1].name)
+    return True
 
 
 def _is_for_new_node(record: PodRecord, new_nodes: Collection[str]) -> bool:
@@ -287,6 +327,16 @@ class _NodeSearch:
         # The results of trials, by the number of nodes added from each template. If there are no manifests to apply,
         # adding no nodes changes nothing, so that result is known without a trial.
         self._gains: dict[frozenset[tuple[str, int]], _Gain] = {} if manifests else {frozenset(): _Gain()}
+
+    @property
+    def has_succeeded(self) -> bool:
+        """Whether all pods ran in some trial."""
+        return any(gain.all_run for gain in self._gains.values())
+
+    async def try_plenty(self, number: int) -> dict[str, NodeTemplate] | None:
+        """Try `number` nodes of every type at once. If all pods run, return as few of the nodes as possible."""
+        counts = Counter(dict.fromkeys(self._templates, number))
+        return self._name_nodes(await self._prune(counts)) if (await self._try(counts)).all_run else None
 
     async def reduce(self, nodes: Mapping[str, NodeTemplate]) -> dict[str, NodeTemplate]:
         """Return as few of the nodes as possible, given that all pods run with all of them."""
