@@ -42,6 +42,9 @@ __all__ = [
 UNIX_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 """A module that is first imported under freezegun would keep an instance of its class, so this one is created here."""
 
+# Freezegun replaces this module's names too, but not the values of a dict.
+_REAL_CLASSES = {"date": date, "datetime": datetime, "timedelta": timedelta, "timezone": timezone}
+
 unmocked_os = sys.modules[os.name]
 """The built-in module `posix` or `nt`, from which `os` copies functions such as `listdir`."""
 
@@ -88,10 +91,9 @@ def hide_time_mocks() -> Iterator[None]:
     """
     functions = {name: getattr(time, name) for name in ("time", "monotonic", "sleep")}
     mocks = {name: each for name, each in functions.items() if _is_replaced(each)}
-    classes = {"date": date, "datetime": datetime, "timedelta": timedelta, "timezone": timezone}
-    current_classes = {name: getattr(datetime_module, name) for name in classes}
+    current_classes = {name: getattr(datetime_module, name) for name in _REAL_CLASSES}
     vars(time).update({name: getattr(unmocked_time, name) for name in mocks})
-    vars(datetime_module).update(classes)
+    vars(datetime_module).update(_REAL_CLASSES)
     try:
         yield
     finally:

@@ -40,6 +40,27 @@ def test_without_a_fake_date():
     with Cluster(tls_self_signed=True):
         pass
 """
+FROZEN_MODULE_TESTS = """
+import freezegun, pytest
+
+@pytest.fixture(scope="module", autouse=True)
+def frozen():
+    with freezegun.freeze_time("2031-05-06"):
+        yield
+
+def test_without_a_cluster():
+    pass
+
+def test_first_cluster(kube32):
+    assert kube32.list("nodes")
+"""
+LATER_CERTIFICATE_TEST = """
+import pytest
+
+@pytest.mark.kube32(tls_self_signed=True)
+def test_certificate(kube32):
+    assert kube32.list("nodes")
+"""
 # Prints each name of ours that holds a mock after all modules were imported under mocks.
 IMPORT_EVERYTHING = """
 import contextlib, importlib, pkgutil, sys
@@ -109,6 +130,12 @@ def test_cron_jobs_work_during_and_after_a_mock(suite: Suite) -> None:
 def test_certificates_are_issued_during_and_after_freezegun(suite: Suite) -> None:
     suite.write(test_it=CERTIFICATE_TESTS)
     suite.run().assert_outcomes(passed=2)
+
+
+@pytest.mark.slow
+def test_certificates_are_issued_after_a_preload_under_freezegun(suite: Suite) -> None:
+    suite.write(test_a=FROZEN_MODULE_TESTS, test_b=LATER_CERTIFICATE_TEST)
+    suite.run().assert_outcomes(passed=3)
 
 
 def test_no_module_keeps_a_mock_from_its_import() -> None:
