@@ -12,8 +12,9 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from kube32_sim.apimachinery.errors import FieldError, required
+from kube32_sim.apimachinery.errors import FieldError, invalid_value, required
 from kube32_sim.apimachinery.leniency import run_validation
+from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.strategy import ObjectReader, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
@@ -67,6 +68,13 @@ _UPSTREAM_VALID_FIELDS: Mapping[str, Sequence[str]] = {
     ],
 }
 """The fields for which being present is not the whole rule, so that the kind's own validation must accept them."""
+_ROLLING_LIMITS = ("rollingUpdate.maxSurge", "rollingUpdate.maxUnavailable")
+_UPSTREAM_INT_OR_PERCENT_FIELDS: Mapping[str, Sequence[str]] = {
+    "DaemonSet": [f"spec.updateStrategy.{path}" for path in _ROLLING_LIMITS],
+    "Deployment": [f"spec.strategy.{path}" for path in _ROLLING_LIMITS],
+    "PodDisruptionBudget": ["spec.maxUnavailable", "spec.minAvailable"],
+}
+"""The fields that controllers parse as a number or a percentage. Unlike validation, they accept a quoted number."""
 _INDEX = re.compile(r"\[\d+\]")
 
 
@@ -89,6 +97,10 @@ def check_invariants(
         context = WriteContext(resource_type, "", obj["metadata"]["name"], "", cluster)
         found = run_validation(lambda: resource_type.strategy.validate_update(obj, obj, context), resource_type.lenient)
         errors = [error for error in found if _INDEX.sub("", error.field) in _UPSTREAM_VALID_FIELDS[kind]]
+    for path in _UPSTREAM_INT_OR_PERCENT_FIELDS.get(kind, ()):
+        value = get_nested(obj, path)
+        if isinstance(value, str) and not re.fullmatch(r"[+-]?[0-9]+%?", value):
+            errors.append(invalid_value(path, value, "must be an integer or a whole percentage, such as 25%"))
     if kind == "Job" and obj["spec"].get("completionMode") == "Indexed" and "completions" not in obj["spec"]:
         errors.append(required("spec.completions", "when completion mode is Indexed"))
     # If the selector misses the template, these kinds create pods without end. The other workloads do not.

@@ -181,6 +181,30 @@ def test_preview_ignores_the_object_with_a_warning(kind, removed, named_field, r
     assert "the object is ignored" in result.stderr
 
 
+@pytest.mark.parametrize("value", ["", "one", "12.5%"])
+@pytest.mark.parametrize(
+    ("kind", "path"),
+    [
+        ("Deployment", "strategy.rollingUpdate.maxSurge"),
+        ("DaemonSet", "updateStrategy.rollingUpdate.maxUnavailable"),
+        ("PodDisruptionBudget", "minAvailable"),
+    ],
+)
+async def test_malformed_percentage_is_refused(kind, path, value):
+    obj = find_handwritten(kind)
+    field = reduce(lambda inner, name: {name: inner}, reversed(path.split(".")), value)
+    async with upstream_cluster() as cluster:
+        with pytest.raises(CommandError, match=f"spec.{path}: Invalid value.*must be an integer or a whole percentage"):
+            await load_objects(cluster, [obj | {"spec": obj["spec"] | field}])
+
+
+async def test_quoted_number_is_loaded():
+    budget = find_handwritten("PodDisruptionBudget")
+    async with upstream_cluster() as cluster:
+        assert (await load_objects(cluster, [budget | {"spec": budget["spec"] | {"minAvailable": "1"}}])).loaded == 1
+        await replace_pods(cluster)
+
+
 async def test_kube32_profile_needs_no_selector(cluster):
     assert (await load_objects(cluster, [without(workload("web"), ("spec", "selector"))])).loaded == 1
     await replace_pods(cluster)
