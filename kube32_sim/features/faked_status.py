@@ -88,15 +88,13 @@ class FakedStatusHook(KindHook):
         if kind is None or not self._is_reporting(old) or get_node_fault(new).silences_node:
             return None
         name = get_name(new)
+        problem = f"the simulated kubelet of node {name} will overwrite the condition {kind} with its next report"
         if kind == "MemoryPressure" and reports_free_resources(new):
-            remedy = "run pods that use up the board's memory, or first silence it with the fault"
-            fault = "partitioned"
-        else:
-            remedy = "instead, inject the fault"
-            fault = "stopped" if kind == "Ready" else "memory-pressure"
+            return f"{problem}; use up the board's memory with pods, or give a Linux node the fault memory-pressure"
+        fault = "stopped" if kind == "Ready" else "memory-pressure"
         return (
-            f"the simulated kubelet of node {name} will overwrite the condition {kind} with its next report; {remedy} "
-            f'{fault}, with fault("{name}", "{fault}") or `{get_sim_command()} faults node {name} {fault}`'
+            f'{problem}; instead, call fault("{name}", "{fault}") or run `{get_sim_command()} faults node {name} '
+            f"{fault}`, and wait until the condition changes"
         )
 
     def _is_reporting(self, node: JsonObject) -> bool:
@@ -124,8 +122,9 @@ class FakedStatusHook(KindHook):
             return None
         controller = _CONTROLLERS[resource]
         return (
-            f"the {controller} controller will overwrite {', '.join(fields)}; use set_behavior or a fault to decide "
-            f"what the pods do, or leave that controller out with --controllers '*,-{controller}' "
+            f"the {controller} controller will overwrite {', '.join(fields)}; use set_behavior, a ContainerBehavior "
+            "or a pod fault to decide what the pods do, or leave that controller out with "
+            f"--controllers '*,-{controller}' "
             f'(in Python, controllers="*,-{controller}")'
         )
 

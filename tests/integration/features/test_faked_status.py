@@ -136,7 +136,8 @@ def test_client_gets_the_warning_and_its_write_is_accepted(kube32: Kube32, api: 
     assert [each.status for each in node.status.conditions if each.type == "Ready"] == ["False"]
     assert kube32.requests()[0].warnings == (
         f"the simulated kubelet of node {BOARD} will overwrite the condition Ready with its next report; instead, "
-        f'inject the fault stopped, with fault("{BOARD}", "stopped") or `kube32-sim faults node {BOARD} stopped`',
+        f'call fault("{BOARD}", "stopped") or run `kube32-sim faults node {BOARD} stopped`, and wait until the '
+        "condition changes",
     )
     pop_warnings(kube32)
 
@@ -216,7 +217,7 @@ def test_kubelet_of_a_node_from_a_snapshot_may_report_memory_pressure(kube32: Ku
 
 
 @pytest.mark.parametrize(
-    ("board", "remedy"), [("esp32", "run pods that use up the board's memory"), ("linux", '"memory-pressure")')]
+    ("board", "remedy"), [("esp32", "use up the board's memory with pods"), ("linux", '"memory-pressure")')]
 )
 def test_remedy_for_memory_pressure_fits_the_node(board: str, remedy: str) -> None:
     with Cluster(clock="virtual", nodes=0) as cluster:
