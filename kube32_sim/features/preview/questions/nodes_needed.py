@@ -236,9 +236,10 @@ def _count_plenty_of_nodes(cluster: ClusterCopy, types: int) -> int:
         return 0
     movable = [pod for pod in pods if _has_movable_pod([pod])]
     hosts = {pod.get_field_value("spec.nodeName") for pod in movable} - {""}
-    # A node for every pod would make a large trial slow, so only spread the pods over twice as many nodes.
-    total = min(max(len(hosts) + displaced, _MIN_PLENTY), MAX_NODES)
-    return min(len(movable) + len(log.preemptors), max(1, total // types))
+    # A node for every pod would make a large trial slow, so add one for each node that the pods use and for each pod
+    # that has lost its place. Every type gets that many, because only one of them may help.
+    number = min(max(len(hosts) + displaced, _MIN_PLENTY), max(1, MAX_NODES // types))
+    return min(len(movable) + len(log.preemptors), number)
 
 
 def _would_pending_pods_fit(cluster: ClusterCopy, *, without: Iterable[StoredObject]) -> bool:
