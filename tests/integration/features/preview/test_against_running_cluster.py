@@ -177,6 +177,17 @@ def test_nodes_needed_finds_nodes_that_help_only_if_they_come_first(preview, opt
         assert not has_room_for_all(smaller)
 
 
+@pytest.mark.parametrize(("nodes", "replicas"), [("esp32=2", 19), ("esp32=1,cardputer=1", 10)])
+def test_nodes_needed_tries_enough_nodes_of_each_type(preview, nodes, replicas):
+    manifests = [deployment("web", replicas, 96), daemon_set("agent", 16)]
+    with run_cluster({"nodes": nodes}) as cluster:
+        result = preview(cluster, manifests, "--nodes-needed")
+        assert result.exit_code == 0
+        apply(cluster, *build_needed_nodes(result))
+        apply(cluster, *manifests)
+        assert list_unready(cluster) == []
+
+
 def test_nodes_needed_finds_boards_for_pending_pods_although_one_more_does_not_help(preview):
     with run_cluster(RELEASED_BOARD, pod("full", 200)) as cluster:
         apply(cluster, pod("a", 16, 76), pod("b", 16, 76), pod("c", 96), pod("d", 48, 108), pod("e", 96, 156))
@@ -338,6 +349,23 @@ def test_explain_gives_the_largest_request_with_which_the_pod_runs(preview, opti
     size = int(limit["most"].removesuffix("Ki"))
     assert "web" in find_ready(options, existing, build_pod(size))
     assert "web" not in find_ready(options, existing, build_pod(size + 1))
+
+
+def test_explain_gives_the_headroom_of_a_pod_that_precedes_others(preview):
+    later = [pod("a", 16, 190), pod("b", 50, nodeSelector=FIRST_BOARD)]
+    with run_cluster(TWO_RELEASED_BOARDS) as cluster:
+        (limit,) = status_of(preview(cluster, [pod("web", 32), *later], "--explain", "web"))["limits"]
+    size = int(limit["most"].removesuffix("Ki"))
+    assert find_ready(TWO_RELEASED_BOARDS, [], pod("web", size), *later) == ["a", "b", "web"]
+    assert find_ready(TWO_RELEASED_BOARDS, [], pod("web", size + 1), *later) != ["a", "b", "web"]
+
+
+def test_explain_suggests_whole_kibibytes_if_the_selected_board_depends_on_the_size(preview):
+    options, existing = {"nodes": "cardputer=1,esp32=1", "firmware": "0.1"}, [pod("a", 112, 192)]
+    with run_cluster(options, *existing) as cluster:
+        change = find_change(preview(cluster, [pod("web", 120)], "--explain", "web"), "request")
+    assert change["to"].endswith("Ki")
+    assert "web" in find_ready(options, existing, pod("web", int(change["to"].removesuffix("Ki"))))
 
 
 SMALLER_REQUEST_CASES = {

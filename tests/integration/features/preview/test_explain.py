@@ -137,7 +137,9 @@ def test_reported_limit_is_largest_request_that_fits(profile: str) -> None:
         state, candidate = random_case(seed, profile)
         if not can_place(state, candidate, profile):
             continue
-        for limit in iter_headroom(create_dry_run(state, profile, [candidate]), candidate.obj):
+        scheduler = create_dry_run(state, profile, [candidate])
+        node = scheduler.algorithm.decide(scheduler.get_spec(candidate.obj)).node
+        for limit in iter_headroom(scheduler, candidate.obj, node):
             kind, index = limit.field.partition(".resources")[0].removeprefix("spec.")[:-1].split("[")
             unit = quantity.NANO // 1000 if limit.resource == "cpu" else quantity.NANO
             for extra, fits in ((0, True), (unit, False)):

@@ -107,7 +107,9 @@ async def explain_placement(cluster: ClusterCopy, placement: Placement) -> Expla
     )
     cluster.warnings.extend(scheduler.warnings)
     if placement.would_run:
-        return Explanation(placement, cluster.profile.scheduler, limits=tuple(iter_headroom(scheduler, pod)))
+        return Explanation(
+            placement, cluster.profile.scheduler, limits=tuple(iter_headroom(scheduler, pod, placement.node))
+        )
     search = _ChangeSearch(cluster, state, scheduler, pod)
     changes = sorted(await search.find_single_changes(), key=lambda change: change.sort_key)
     pair = () if changes else await search.find_pair()
@@ -140,8 +142,8 @@ def audit_pending_pod(cluster: ClusterCopy, placement: Placement) -> None:
         cluster.warnings.add(Kind.VICTIMS_STOPPING, map(get_namespaced_name, stopping), node=node)
 
 
-def iter_headroom(scheduler: DryRunScheduler, pod: JsonObject) -> Iterator[RequestHeadroom]:
-    for request, maximum in compute_request_headroom(scheduler, pod):
+def iter_headroom(scheduler: DryRunScheduler, pod: JsonObject, node: str) -> Iterator[RequestHeadroom]:
+    for request, maximum in compute_request_headroom(scheduler, pod, node):
         yield RequestHeadroom(
             request.field, request.resource, request.format_amount(request.amount), request.format_amount(maximum)
         )

@@ -206,7 +206,10 @@ def _find_largest_fitting_amount(scheduler: DryRunScheduler, request: ContainerR
     largest = _bisect_amount(lambda amount: scheduler.can_run(resize(amount)), lowest, request.amount)
     if not scheduler.would_start(resize(largest)):
         # The scheduler goes by requests, and prefers a board that has less memory free than those suggest.
-        largest = _bisect_amount(lambda amount: scheduler.would_start(resize(amount)), lowest, largest)
+        # Its choice can change back and forth with the amount, so try only amounts that the user need not round.
+        unit = 1024 if request.resource in BYTE_RESOURCES else 1
+        units = _bisect_amount(lambda count: scheduler.would_start(resize(count * unit)), 0, largest // unit + 1)
+        largest = max(lowest, units * unit)
     return largest
 
 
@@ -242,14 +245,19 @@ def _build_reduction(pod: JsonObject, request: ContainerRequest, amount: int) ->
     )
 
 
-def compute_request_headroom(scheduler: DryRunScheduler, pod: JsonObject) -> list[tuple[ContainerRequest, int]]:
-    """Return each resource request with the largest amount at which the pod would still start.
+def compute_request_headroom(
+    scheduler: DryRunScheduler, pod: JsonObject, node: str
+) -> list[tuple[ContainerRequest, int]]:
+    """Return each resource request with the largest amount at which a pod that runs on `node` would still start.
 
     The requests with the least relative headroom come first. Requests that can grow without limit are omitted.
     """
+    # The scheduler now places the pod last. If that changes its choice, the pod owes its node to an earlier turn.
+    is_placed_earlier = scheduler.algorithm.decide(scheduler.get_spec(pod)).node != node
 
     def starts_with(request: ContainerRequest, amount: int) -> bool:
-        return scheduler.would_start(_resize(scheduler, request, pod, amount))
+        resized = _resize(scheduler, request, pod, amount)
+        return scheduler.would_start(resized) or (is_placed_earlier and node in scheduler.iter_feasible_nodes(resized))
 
     headroom = []
     for request in list_container_requests(pod, defaults=scheduler.policy.defaults):
