@@ -123,9 +123,8 @@ class FakedStatusHook(KindHook):
         controller = _CONTROLLERS[resource]
         return (
             f"the {controller} controller will overwrite {', '.join(fields)}; use set_behavior, a ContainerBehavior "
-            "or a pod fault to decide what the pods do, or leave that controller out with "
-            f"--controllers '*,-{controller}' "
-            f'(in Python, controllers="*,-{controller}")'
+            "or a pod fault to decide what the pods do; "
+            f"to leave that controller out, use --controllers '*,-{controller}'"
         )
 
     def _is_recomputed(self, condition: str, deployment: JsonObject) -> bool:

@@ -14,7 +14,7 @@ _FLAG = r"--[a-z][a-z-]*"
 # Reports also quote the logs and commands of containers, whose flags must stay as they are.
 _QUOTATION = r'^ *\| .*|`.*?`|".*?"'
 _REMEDY = re.compile(
-    rf"{_QUOTATION}|\b(?:use|start the (?:simulator|server) with) (?P<flag>{_FLAG})(?: (?P<value>[^\s;,]+))?",
+    rf"{_QUOTATION}|\b(?:use|start the (?:simulator|server) with) (?P<flag>{_FLAG})(?: (?P<value>'[^']+'|[^\s;,]+))?",
     re.MULTILINE,
 )
 _MENTION = re.compile(rf"{_QUOTATION}|(?<![\w/-])(?P<flag>{_FLAG})(?: (?P<value>\w+(?:\.\d+)?))?", re.MULTILINE)
@@ -69,6 +69,7 @@ def _reword_remedy(fixture: str, match: re.Match[str]) -> str:
         return f"use {remedy} {value or ''}".rstrip()
     if value is None:
         return match[0]
+    value = value.strip("'")  # These quotes are for the shell.
     if fixture == SESSION_FIXTURE:
         return f"use the pytest setting {FIXTURE}_{name} = {value}"
     literal = value if value.isdecimal() else f'"{value}"'

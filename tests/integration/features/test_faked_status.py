@@ -12,6 +12,7 @@ from kubernetes import client, config
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.meta import find_condition
 from kube32_sim.testing import Kube32, matching
+from kube32_sim.testing.hints import reword_hints
 from tests.support import objects
 from tests.support.handles import get_engine
 from tests.support.servers import CLONE
@@ -124,7 +125,8 @@ def test_advised_option_makes_the_status_last(profile: str, kind: str) -> None:
         start_workload(cluster, kind)
         (warning,), _ = fake(cluster, f"{kind}/web", status)
     assert f"the {kind} controller will overwrite status.{next(iter(status))}; use set_behavior" in warning
-    assert f'controllers="*,-{kind}"' in warning
+    assert warning.endswith(f"use --controllers '*,-{kind}'")
+    assert reword_hints(warning).endswith(f'use @pytest.mark.kube32(controllers="*,-{kind}")')
     with Cluster(clock="virtual", profile=profile, controllers=f"*,-{kind}") as cluster:
         start_workload(cluster, kind)
         assert fake(cluster, f"{kind}/web", status) == ([], True)
