@@ -69,6 +69,7 @@ ALLOWED = {
     # These modules interact with external programs, which run in real time.
     "kube32_sim/cluster/controller_manager.py": {"kube32_sim.apimachinery.clock.real.RealClock"},
     "kube32_sim/apiserver/filters/idle.py": {"asyncio.timeout"},
+    "kube32_sim/features/request_log.py": {"asyncio.timeout"},
     "kube32_sim/kubelet/runtime/local/program.py": {"kube32_sim.apimachinery.clock.real.RealClock", "call_later"},
     "kube32_sim/kubelet/runtime/local/probes.py": {
         "kube32_sim.apimachinery.clock.real.RealClock",
