@@ -546,6 +546,8 @@ def test_clock_does_not_jump_while_scripts_pass_data_on(kube32: Kube32, monkeypa
     kube32.start(write(text), read_notes()[0])
     start = time.monotonic()
     with socket.create_connection(("127.0.0.1", read_notes()[1])) as relay:
+        # The cluster's thread sends. If a stopped cluster had this port, the guard would refuse a blocking socket.
+        relay.setblocking(False)
         sleep_after_last_moment(monkeypatch, lambda: relay.send(b"x"))
     assert read_notes()[2:] == [near(start), near(start)]
 
