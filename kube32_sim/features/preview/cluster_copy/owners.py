@@ -19,6 +19,7 @@ from kube32_controllers.upstream.deployment.replica_sets import HASH_LABEL, comp
 from kube32_controllers.upstream.statefulset.identity import REVISION_LABEL
 
 from kube32_sim.apimachinery.meta import get_controller_of, get_labels, get_name, get_namespace_and_name, get_nested
+from kube32_sim.apimachinery.selectors import compile_label_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_active
 from kube32_sim.features.preview.cluster_copy.injection import Sample
@@ -138,7 +139,7 @@ def _derive_template(pod: JsonObject, workload: JsonObject) -> JsonObject:
 
 
 def _add_replica_sets(objects: Objects, deployment: JsonObject, pods: Iterable[JsonObject]) -> None:
-    """Give every pod of a Deployment an existing ReplicaSet."""
+    """Give every pod of a Deployment an existing ReplicaSet, or the Deployment itself if it cannot have one."""
     namespace, name = get_namespace_and_name(deployment)
     assumed: set[str] = set()
     for pod in pods:
@@ -150,7 +151,13 @@ def _add_replica_sets(objects: Objects, deployment: JsonObject, pods: Iterable[J
             key = (namespace, f"{name}-{pod_hash}")
             if key not in objects["ReplicaSet"]:
                 template = deployment["spec"]["template"] if is_current else _derive_template(pod, deployment)
-                objects["ReplicaSet"][key] = _build_replica_set(deployment, template, pod_hash)
+                built = _build_replica_set(deployment, template, pod_hash)
+                # If the selector excludes the hash label, an API server refuses this ReplicaSet. Its controller would
+                # create and release pods without end.
+                if not compile_label_selector(built["spec"]["selector"]).matches(get_labels(built)):
+                    _set_controller(pod, deployment)
+                    continue
+                objects["ReplicaSet"][key] = built
                 assumed.add(pod_hash)
             replica_set = objects["ReplicaSet"][key]
             if pod_hash in assumed:

@@ -252,6 +252,20 @@ async def test_deployment_chooses_between_replica_sets_of_equal_age_and_template
     assert "annotations" not in other["metadata"]
 
 
+@pytest.mark.parametrize("question", [["--drain", "a"], ["--survive", "node"]])
+@pytest.mark.parametrize("requirement", [{"operator": "DoesNotExist"}, {"operator": "In", "values": ["7"]}])
+def test_preview_replaces_no_pod_if_the_selector_excludes_the_template_hash(requirement, question, run_cli, tmp_path):
+    deployment, pod = running("web", ["a"])
+    deployment["spec"]["selector"]["matchExpressions"] = [{"key": "pod-template-hash", **requirement}]
+    for value in requirement.get("values", ()):
+        deployment["spec"]["template"]["metadata"]["labels"]["pod-template-hash"] = value
+    state = write_export(tmp_path / "state.json", [*NODES, deployment, pod])
+    result = run_cli("preview", "--nodes", state, "--profile", "kubernetes", *question)
+    assert result.exit_code == 1
+    assert "default/web-0" in result.stdout
+    assert "ignored" not in result.stderr
+
+
 def test_preview_reads_a_status_condition_without_a_type(run_cli, tmp_path):
     schema = named(
         "flowcontrol.apiserver.k8s.io/v1", "FlowSchema", "catch-all", status={"conditions": [{"status": "True"}]}
