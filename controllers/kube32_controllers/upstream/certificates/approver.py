@@ -13,6 +13,7 @@ from kube32_controllers.upstream.certificates.requests import (
     check_kubelet_client,
     get_common_name,
     is_issued,
+    read_request,
     with_request_condition,
 )
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes, Authorizer
@@ -20,7 +21,7 @@ from kube32_sim.apimachinery.meta import find_condition, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
-from kube32_sim.apis.certificates import GROUP, KUBELET_CLIENT_SIGNER, parse_request
+from kube32_sim.apis.certificates import GROUP, KUBELET_CLIENT_SIGNER
 from kube32_sim.client import CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, SIGNING_REQUESTS, Resource
 from kube32_sim.client.runtime.controller import Controller, Lister, ReconcileResult, Update
 
@@ -51,7 +52,7 @@ class ApprovingController(Controller):
         csr = lister.get(SIGNING_REQUESTS, "", key)
         if csr is None or not _awaits_approval(csr):
             return ReconcileResult()
-        subresource = self._find_permission(csr["spec"])
+        subresource = self._find_permission(csr)
         if subresource is None:
             return ReconcileResult()
         approved = with_request_condition(csr, "Approved", "AutoApproved", _MESSAGES[subresource])
@@ -59,10 +60,11 @@ class ApprovingController(Controller):
         cause = Cause(COMPONENT, "AutoApproved", message, build_cause_ref(KIND, csr))
         return ReconcileResult((Update(SIGNING_REQUESTS, "", approved, subresource="approval", cause=cause),))
 
-    def _find_permission(self, spec: JsonObject) -> str | None:
+    def _find_permission(self, csr: JsonObject) -> str | None:
         """Return the subresource through which RBAC entitles the requester to the certificate, if any."""
-        request = parse_request(spec["request"])
-        if check_kubelet_client(request, spec["usages"]):
+        spec = csr["spec"]
+        request = read_request(csr)
+        if request is None or check_kubelet_client(request, spec["usages"]):
             return None
         user = User(spec.get("username", ""), spec.get("uid", ""), tuple(spec.get("groups", ())), spec.get("extra", {}))
         is_renewal = user.name == get_common_name(request)

@@ -2,19 +2,23 @@
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Callable, Mapping, Sequence
 
 from cryptography import x509
 from cryptography.x509 import CertificateSigningRequest
 
-from kube32_sim.apimachinery.meta import get_conditions
+from kube32_sim.apimachinery.meta import get_conditions, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.certificates import (
     CLIENT_SIGNER,
     KUBELET_CLIENT_SIGNER,
     KUBELET_SERVING_SIGNER,
     list_organizations,
+    parse_request,
 )
+
+log = logging.getLogger(__name__)
 
 KIND = "CertificateSigningRequest"
 COMPONENT = "certificate-controller"
@@ -23,6 +27,19 @@ _KEY_USAGES = ("digital signature", "key encipherment")
 
 def is_issued(csr: JsonObject) -> bool:
     return bool((csr.get("status") or {}).get("certificate"))
+
+
+def read_request(csr: JsonObject) -> CertificateSigningRequest | None:
+    """Return the parsed `spec.request`, or log a warning and return None if it cannot be parsed.
+
+    Only an object from a file can have such a request. It is not refused when it is loaded, because a real server may
+    have accepted a request that our library cannot read.
+    """
+    try:
+        return parse_request(csr["spec"]["request"])
+    except ValueError as error:
+        log.warning("%s %s is ignored: spec.request: %s", KIND, get_name(csr), error)
+        return None
 
 
 def with_request_condition(csr: JsonObject, kind: str, reason: str, message: str) -> JsonObject:

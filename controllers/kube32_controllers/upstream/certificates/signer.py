@@ -19,6 +19,7 @@ from kube32_controllers.upstream.certificates.requests import (
     KIND,
     SIGNER_RULES,
     is_issued,
+    read_request,
     with_request_condition,
 )
 from kube32_sim.apimachinery.clock.timestamps import to_datetime
@@ -26,7 +27,6 @@ from kube32_sim.apimachinery.meta import find_condition, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
 from kube32_sim.apimachinery.util.unmocked import timedelta
-from kube32_sim.apis.certificates import parse_request
 from kube32_sim.client import SIGNING_REQUESTS, Resource
 from kube32_sim.client.runtime.controller import Controller, Lister, ReconcileResult, Update
 
@@ -62,7 +62,9 @@ class SigningController(Controller):
         if is_issued(csr) or not find_condition(csr, "Approved") or find_condition(csr, "Failed"):
             return ReconcileResult()
         spec = csr["spec"]
-        request = parse_request(spec["request"])
+        request = read_request(csr)
+        if request is None:
+            return ReconcileResult()
         trigger = build_cause_ref(KIND, csr)
         if problem := SIGNER_RULES[spec["signerName"]](request, spec["usages"]):
             updated = with_request_condition(csr, "Failed", "SignerValidationFailure", problem)

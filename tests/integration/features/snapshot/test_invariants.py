@@ -1,6 +1,7 @@
 """Test that no object from a file makes a controller crash or loop, as a snapshot or as a preview's `--nodes`."""
 
 import asyncio
+import base64
 from contextlib import suppress
 from copy import deepcopy
 from functools import reduce
@@ -14,12 +15,14 @@ import yaml
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.serializer.decode import decode_value
 from kube32_sim.apimachinery.strategy import WriteContext
-from kube32_sim.client import DEPLOYMENTS, PODS, REPLICA_SETS
+from kube32_sim.apis.certificates import KUBELET_CLIENT_SIGNER
+from kube32_sim.client import DEPLOYMENTS, PODS, REPLICA_SETS, SIGNING_REQUESTS
 from kube32_sim.cluster.engine import Engine
 from kube32_sim.features.snapshot.invariants import check_invariants
 from kube32_sim.options import CommandError
 from tests.integration.features.preview.exports import bound_claim, mounting, running, workload, write_export
 from tests.integration.features.preview.helpers import NODES, autoscaler, named
+from tests.support.certificates import signing_request
 from tests.support.objects import named_pod
 from tests.support.seeds import choose_size, seeds
 from tests.support.snapshots import load_objects, save_all
@@ -264,6 +267,36 @@ def test_preview_replaces_no_pod_if_the_selector_excludes_the_template_hash(requ
     assert result.exit_code == 1
     assert "default/web-0" in result.stdout
     assert "ignored" not in result.stderr
+
+
+APPROVED = {"conditions": [{"type": "Approved", "status": "True", "lastTransitionTime": None, "lastUpdateTime": None}]}
+
+
+def exported_request(name, status, **spec):
+    csr = signing_request(name, "CN=jane", **spec)
+    return {"apiVersion": "certificates.k8s.io/v1", "kind": "CertificateSigningRequest", **csr, "status": status}
+
+
+@pytest.mark.parametrize("status", [{}, APPROVED], ids=["approver", "signer"])
+async def test_unreadable_certificate_request_is_left_as_it_is(status, caplog):
+    garbled = base64.b64encode(b"garbled").decode()
+    objects = [
+        exported_request("garbled", status, request=garbled, signerName=KUBELET_CLIENT_SIGNER),
+        exported_request("intact", APPROVED),
+    ]
+    async with Engine(profile="kubernetes", nodes=0, clock="virtual", tls_self_signed=True) as cluster:
+        await load_objects(cluster, objects)
+        await replace_pods(cluster)
+        unreadable, intact = (await cluster.client.list(SIGNING_REQUESTS)).items
+    assert unreadable["status"] == status
+    assert "certificate" in intact["status"]
+    assert "CertificateSigningRequest garbled is ignored: spec.request: PEM block type must be" in caplog.text
+
+
+async def test_certificate_request_with_a_negative_lifetime_is_refused():
+    async with Engine(profile="kubernetes", nodes=0, clock="virtual", tls_self_signed=True) as cluster:
+        with pytest.raises(CommandError, match=r"spec\.expirationSeconds: Invalid value: -3600"):
+            await load_objects(cluster, [exported_request("jane", APPROVED, expirationSeconds=-3600)])
 
 
 def test_preview_reads_a_status_condition_without_a_type(run_cli, tmp_path):
