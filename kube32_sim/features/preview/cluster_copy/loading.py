@@ -11,7 +11,7 @@ import orjson
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, parse_optional_time
 from kube32_sim.apimachinery.clock.virtual import EPOCH
-from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.errors import ApiError, FieldError
 from kube32_sim.apimachinery.group_resources import CRD_KIND, SECRETS
 from kube32_sim.apimachinery.meta import (
     get_annotations,
@@ -168,7 +168,11 @@ class StateLoader:
                 await yield_to_loop()
         planned = dict(_iter_planned_workloads(manifests))
         self._sample_injections()
-        adopt_pods(self._objects, planned, replica_sets=self._upstream)
+        # A planned workload is stored without validation if its pods exist. Applying an unsafe one reports its error.
+        safe = {
+            key: obj for key, obj in planned.items() if not self._check_invariants(obj, RESOURCE_TYPES[obj["kind"]])
+        }
+        adopt_pods(self._objects, safe, replica_sets=self._upstream)
         inspect_owners(self._objects, manifests, self._result)
         inspect_pods(self._objects, self._registry.clock.now(), self._result)
         pause_named_controllers(self._objects, manifests, self._result)
@@ -232,10 +236,13 @@ class StateLoader:
             spec = {**obj["spec"], "manualSelector": True, "selector": selector}
             obj = {**obj, "spec": {**spec, "template": {**template, "metadata": metadata}}}
         obj = conversion.to_storage_version(resource_type, obj)
-        if errors := check_invariants(obj, resource_type, self._registry.lookup, upstream=self._upstream):
+        if errors := self._check_invariants(obj, resource_type):
             self._warn_about_ignored(obj, f"{kind}/{get_name(obj)}: {errors[0]}")
         else:
             self._add(kind, {**obj, **type_meta})
+
+    def _check_invariants(self, obj: JsonObject, resource_type: ResourceType) -> list[FieldError]:
+        return check_invariants(obj, resource_type, self._registry.lookup, upstream=self._upstream)
 
     def _warn_about_ignored(self, obj: JsonObject, problem: str) -> None:
         self._result.warnings.add(

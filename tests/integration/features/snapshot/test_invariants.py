@@ -269,6 +269,26 @@ def test_preview_replaces_no_pod_if_the_selector_excludes_the_template_hash(requ
     assert "ignored" not in result.stderr
 
 
+@pytest.mark.parametrize(
+    ("kind", "removed"),
+    [
+        ("DaemonSet", "spec.selector"),
+        ("Deployment", "spec.selector"),
+        ("ReplicaSet", "spec.selector"),
+        ("StatefulSet", "spec.selector"),
+        ("ReplicaSet", "spec.template.metadata.labels"),
+    ],
+)
+def test_preview_reports_an_invalid_manifest_whose_pods_exist(kind, removed, run_cli, tmp_path):
+    manifest, pod = running("web", ["a"], kind)
+    state = write_export(tmp_path / "state.json", [*NODES, pod])
+    app = write_export(tmp_path / "app.json", [without(manifest, removed.split("."))])
+    result = run_cli("preview", "--nodes", state, "--profile", "kubernetes", "-f", app)
+    assert result.exit_code == 1
+    assert "`selector` does not match template `labels`" in result.stderr
+    assert "this is a bug in kube32-sim" not in result.stderr
+
+
 APPROVED = {"conditions": [{"type": "Approved", "status": "True", "lastTransitionTime": None, "lastUpdateTime": None}]}
 
 
