@@ -172,7 +172,7 @@ class StateLoader:
         safe = {
             key: obj for key, obj in planned.items() if not self._check_invariants(obj, RESOURCE_TYPES[obj["kind"]])
         }
-        adopt_pods(self._objects, safe, replica_sets=self._upstream)
+        adopt_pods(self._objects, safe, self._result.warnings, replica_sets=self._upstream)
         inspect_owners(self._objects, manifests, self._result)
         inspect_pods(self._objects, self._registry.clock.now(), self._result)
         pause_named_controllers(self._objects, manifests, self._result)

@@ -24,6 +24,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_active
 from kube32_sim.features.preview.cluster_copy.injection import Sample
 from kube32_sim.features.preview.results import Workload
+from kube32_sim.features.preview.warnings import Kind, Warnings
 
 # This takes the place of the template hash for pods that come from an earlier, unknown version of their template.
 OUTDATED = "outdated"
@@ -32,7 +33,9 @@ WorkloadId = tuple[str, str, str]  # kind, namespace, name
 Objects = dict[str, dict[tuple[str, str], JsonObject]]  # by kind, then by namespace and name
 
 
-def adopt_pods(objects: Objects, planned: Mapping[WorkloadId, JsonObject], *, replica_sets: bool) -> None:
+def adopt_pods(
+    objects: Objects, planned: Mapping[WorkloadId, JsonObject], warnings: Warnings, *, replica_sets: bool
+) -> None:
     """Add missing owners and update the pods' owner references and hash labels, in place.
 
     The metadata of the objects must not be shared, and must include a UID.
@@ -50,7 +53,7 @@ def adopt_pods(objects: Objects, planned: Mapping[WorkloadId, JsonObject], *, re
         if workload is None:
             continue
         if kind == "Deployment" and replica_sets:
-            _add_replica_sets(objects, workload, pods)
+            _add_replica_sets(objects, workload, pods, warnings)
             continue
         has_revisions = replica_sets and workload["metadata"]["uid"] in with_history
         if kind in ("Deployment", "DaemonSet", "StatefulSet") and not has_revisions:
@@ -138,8 +141,11 @@ def _derive_template(pod: JsonObject, workload: JsonObject) -> JsonObject:
     return {"metadata": metadata, "spec": spec}
 
 
-def _add_replica_sets(objects: Objects, deployment: JsonObject, pods: Iterable[JsonObject]) -> None:
-    """Give every pod of a Deployment an existing ReplicaSet, or the Deployment itself if it cannot have one."""
+def _add_replica_sets(objects: Objects, deployment: JsonObject, pods: Iterable[JsonObject], warnings: Warnings) -> None:
+    """Give every pod of a Deployment an existing ReplicaSet as its owner.
+
+    If no valid ReplicaSet is possible, the Deployment owns the pod directly, and gets a warning.
+    """
     namespace, name = get_namespace_and_name(deployment)
     assumed: set[str] = set()
     for pod in pods:
@@ -152,9 +158,11 @@ def _add_replica_sets(objects: Objects, deployment: JsonObject, pods: Iterable[J
             if key not in objects["ReplicaSet"]:
                 template = deployment["spec"]["template"] if is_current else _derive_template(pod, deployment)
                 built = _build_replica_set(deployment, template, pod_hash)
-                # If the selector excludes the hash label, an API server refuses this ReplicaSet. Its controller would
-                # create and release pods without end.
+                # If the selector excludes the hash label, this ReplicaSet is invalid. If it were stored, the ReplicaSet
+                # controller would create and release pods without end.
                 if not compile_label_selector(built["spec"]["selector"]).matches(get_labels(built)):
+                    problem = f"no pod can be replaced, because spec.selector excludes the label {HASH_LABEL}"
+                    warnings.add(Kind.INVALID_FIELD, f"Deployment/{name}", problem=problem)
                     _set_controller(pod, deployment)
                     continue
                 objects["ReplicaSet"][key] = built
