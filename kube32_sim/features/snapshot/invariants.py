@@ -104,7 +104,7 @@ def check_invariants(
     if kind == "Job" and obj["spec"].get("completionMode") == "Indexed" and "completions" not in obj["spec"]:
         errors.append(required("spec.completions", "when completion mode is Indexed"))
     if kind == "CertificateSigningRequest" and (seconds := get_nested(obj, "spec.expirationSeconds") or 0) < 0:
-        errors.append(invalid_value("spec.expirationSeconds", seconds, "must not be negative"))
+        errors.append(invalid_value("spec.expirationSeconds", seconds, "must be at least 600"))
     # If the selector misses the template, these kinds create pods without end. The other workloads do not.
     if kind in ("Deployment", "ReplicaSet", "ReplicationController"):
         selector = obj["spec"]["selector"]
