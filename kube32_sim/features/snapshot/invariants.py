@@ -103,6 +103,7 @@ def check_invariants(
             errors.append(invalid_value(path, value, "must be an integer or a whole percentage, such as 25%"))
     if kind == "Job" and obj["spec"].get("completionMode") == "Indexed" and "completions" not in obj["spec"]:
         errors.append(required("spec.completions", "when completion mode is Indexed"))
+    # Validation requires 600 seconds, but only a negative lifetime can crash the signer.
     if kind == "CertificateSigningRequest" and (seconds := get_nested(obj, "spec.expirationSeconds") or 0) < 0:
         errors.append(invalid_value("spec.expirationSeconds", seconds, "must be at least 600"))
     # If the selector misses the template, these kinds create pods without end. The other workloads do not.

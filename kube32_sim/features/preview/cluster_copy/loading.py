@@ -168,7 +168,8 @@ class StateLoader:
                 await yield_to_loop()
         planned = dict(_iter_planned_workloads(manifests))
         self._sample_injections()
-        # A planned workload is stored without validation if its pods exist. Applying an unsafe one reports its error.
+        # `adopt_pods` stores a planned workload without validation, so leave out those that would crash a controller.
+        # Applying them reports the error.
         safe = {
             key: obj for key, obj in planned.items() if not self._check_invariants(obj, RESOURCE_TYPES[obj["kind"]])
         }

@@ -158,10 +158,13 @@ def _add_replica_sets(objects: Objects, deployment: JsonObject, pods: Iterable[J
             if key not in objects["ReplicaSet"]:
                 template = deployment["spec"]["template"] if is_current else _derive_template(pod, deployment)
                 built = _build_replica_set(deployment, template, pod_hash)
-                # If the selector excludes the hash label, this ReplicaSet is invalid. If it were stored, the ReplicaSet
-                # controller would create and release pods without end.
+                # If the selector conflicts with the hash label, this ReplicaSet is invalid. If it were stored, the
+                # ReplicaSet controller would create and release pods without end.
                 if not compile_label_selector(built["spec"]["selector"]).matches(get_labels(built)):
-                    problem = f"no pod can be replaced, because spec.selector excludes the label {HASH_LABEL}"
+                    problem = (
+                        f"no pod can be replaced, because spec.selector conflicts with the label {HASH_LABEL}; "
+                        "recreate the Deployment without that requirement"
+                    )
                     warnings.add(Kind.INVALID_FIELD, f"Deployment/{name}", problem=problem)
                     _set_controller(pod, deployment)
                     continue

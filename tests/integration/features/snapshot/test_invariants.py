@@ -266,7 +266,7 @@ def test_preview_replaces_no_pod_if_the_selector_excludes_the_template_hash(requ
     result = run_cli("preview", "--nodes", state, "--profile", "kubernetes", *question)
     assert result.exit_code == 1
     assert "default/web-0" in result.stdout
-    assert "no pod can be replaced, because spec.selector excludes the label pod-template-hash" in result.stderr
+    assert "no pod can be replaced, because spec.selector conflicts with the label pod-template-hash" in result.stderr
 
 
 @pytest.mark.parametrize(
