@@ -270,19 +270,20 @@ def test_preview_replaces_no_pod_if_the_selector_excludes_the_template_hash(requ
 
 
 @pytest.mark.parametrize(
-    ("kind", "removed"),
+    ("kind", "selector"),
     [
-        ("DaemonSet", "spec.selector"),
-        ("Deployment", "spec.selector"),
-        ("ReplicaSet", "spec.selector"),
-        ("StatefulSet", "spec.selector"),
-        ("ReplicaSet", "spec.template.metadata.labels"),
+        ("DaemonSet", None),
+        ("Deployment", None),
+        ("ReplicaSet", None),
+        ("StatefulSet", None),
+        ("ReplicaSet", {"matchLabels": {"app": "other"}}),
     ],
 )
-def test_preview_reports_an_invalid_manifest_whose_pods_exist(kind, removed, run_cli, tmp_path):
+def test_preview_reports_an_invalid_manifest_whose_pods_exist(kind, selector, run_cli, tmp_path):
     manifest, pod = running("web", ["a"], kind)
+    manifest["spec"]["selector"] = selector
     state = write_export(tmp_path / "state.json", [*NODES, pod])
-    app = write_export(tmp_path / "app.json", [without(manifest, removed.split("."))])
+    app = write_export(tmp_path / "app.json", [manifest])
     result = run_cli("preview", "--nodes", state, "--profile", "kubernetes", "-f", app)
     assert result.exit_code == 1
     assert "`selector` does not match template `labels`" in result.stderr
