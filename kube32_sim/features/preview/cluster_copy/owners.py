@@ -24,6 +24,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_active
 from kube32_sim.features.preview.cluster_copy.injection import Sample
 from kube32_sim.features.preview.results import Workload
+from kube32_sim.features.preview.source.kinds import WORKLOAD_KINDS
 from kube32_sim.features.preview.warnings import Kind, Warnings
 
 # This takes the place of the template hash for pods that come from an earlier, unknown version of their template.
@@ -73,7 +74,8 @@ def find_samples(objects: Objects) -> dict[Workload, Sample]:
     """
     samples = {}
     for (kind, namespace, name), pods in _group_by_workload(objects).items():
-        workload = objects[kind].get((namespace, name))
+        # A controller of another kind has no template. For example, Spark's driver pod controls its executor pods.
+        workload = objects[kind].get((namespace, name)) if kind in WORKLOAD_KINDS else None
         for pod in sorted(filter(is_active, pods), key=lambda pod: pod["metadata"]["creationTimestamp"], reverse=True):
             reference = get_controller_of(pod) or {}
             replica_set = objects["ReplicaSet"].get((namespace, reference["name"]))

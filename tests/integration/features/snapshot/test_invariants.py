@@ -20,7 +20,7 @@ from kube32_sim.client import DEPLOYMENTS, PODS, REPLICA_SETS, SIGNING_REQUESTS
 from kube32_sim.cluster.engine import Engine
 from kube32_sim.features.snapshot.invariants import check_invariants
 from kube32_sim.options import CommandError
-from tests.integration.features.preview.exports import bound_claim, mounting, running, workload, write_export
+from tests.integration.features.preview.exports import bound_claim, mounting, owned_by, running, workload, write_export
 from tests.integration.features.preview.helpers import NODES, autoscaler, named
 from tests.support.certificates import signing_request
 from tests.support.objects import named_pod
@@ -288,6 +288,18 @@ def test_preview_reports_an_invalid_manifest_whose_pods_exist(kind, selector, ru
     assert result.exit_code == 1
     assert "`selector` does not match template `labels`" in result.stderr
     assert "this is a bug in kube32-sim" not in result.stderr
+
+
+@pytest.mark.parametrize(("api_version", "kind"), [("v1", "Pod"), ("batch/v1", "CronJob")])
+def test_preview_accepts_a_pod_whose_controller_has_no_pod_template(api_version, kind, run_cli, tmp_path):
+    _, driver, executor = running("spark", ["a", "a"])
+    owner = without(driver, ("metadata", "ownerReferences")) if kind == "Pod" else find_handwritten(kind)
+    objects = [*NODES, owner, owned_by(executor, kind, owner["metadata"]["name"], api_version)]
+    state = write_export(tmp_path / "state.json", objects)
+    app = write_export(tmp_path / "app.json", [workload("new")])
+    result = run_cli("preview", "--nodes", state, "--profile", "kubernetes", "-f", app)
+    assert result.exit_code == 0
+    assert "new-0" in result.stdout
 
 
 APPROVED = {"conditions": [{"type": "Approved", "status": "True", "lastTransitionTime": None, "lastUpdateTime": None}]}
