@@ -53,5 +53,5 @@ class Suite:
     def write(self, **files: str) -> None:
         self._pytester.makepyfile(**files)
 
-    def run(self, *options: str) -> pytest.RunResult:
-        return self._pytester.runpytest_subprocess(*DISABLED_PLUGINS, *options)
+    def run(self, *options: str, timeout: float | None = None) -> pytest.RunResult:
+        return self._pytester.runpytest_subprocess(*DISABLED_PLUGINS, *options, timeout=timeout)
