@@ -74,3 +74,122 @@ def test_job_of_a_module_level_pool_does_not_let_the_next_test_pass(shared: Suit
     result = shared.run(timeout=TIME_LIMIT)
     result.assert_outcomes(passed=2, failed=1)
     result.stdout.fnmatch_lines(["FAILED *test_broken_program*"])
+
+
+CLEANER = """
+    import queue, threading
+    from kubernetes import client, config, watch
+
+    work = queue.Queue()
+
+    def handle(secret):
+        if secret.metadata.name == "old":
+            client.CoreV1Api().delete_namespaced_secret("old", "default")
+
+    def worker():
+        while True:
+            handle(work.get())
+
+    def main():
+        config.load_kube_config()
+        threading.Thread(target=worker, daemon=True).start()
+        for event in watch.Watch().stream(client.CoreV1Api().list_namespaced_secret, "default"):
+            if event["type"] == "ADDED":
+                work.put(event["object"])
+"""
+
+
+def test_each_test_is_decided_by_its_own_worker(shared: Suite) -> None:
+    shared.write(
+        cleaner=CLEANER,
+        test_it="""
+        import pytest, cleaner
+
+        @pytest.mark.parametrize("number", [1, 2, 3])
+        def test_old_secret_is_deleted(kube32, number):
+            kube32.start(cleaner.main)
+            kube32.create({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "old"}})
+            kube32.wait_for("secret/old", "delete", timeout="10s")
+
+        def test_other_secret_is_kept(kube32, monkeypatch):
+            monkeypatch.setattr(cleaner, "handle", lambda secret: {}["crash"])
+            kube32.start(cleaner.main)
+            kube32.create({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "other"}})
+            kube32.advance("1m")
+            kube32.get("secret/other")
+        """,
+    )
+    result = shared.run(timeout=TIME_LIMIT)
+    result.assert_outcomes(passed=3, failed=1, warnings=0)
+    result.stdout.fnmatch_lines(["KeyError: 'crash'", "FAILED *test_other_secret_is_kept*"])
+
+
+def test_exception_of_a_thread_that_was_left_behind_is_a_warning(shared: Suite) -> None:
+    shared.write(
+        test_it="""
+        import queue, threading
+
+        work = queue.Queue()
+
+        def main():
+            threading.Thread(target=lambda: {}[work.get()], daemon=True).start()
+
+        def test_first(kube32):
+            kube32.start(main)
+
+        def test_later(kube32):
+            work.put("phase")
+            kube32.advance(1)
+        """
+    )
+    result = shared.run(timeout=TIME_LIMIT)
+    result.assert_outcomes(passed=2, warnings=1)
+    result.stdout.fnmatch_lines(
+        [
+            "*::test_later",
+            "*ApiWarning: a thread that the program main left behind in an earlier*",
+            "*KeyError: 'phase'",
+        ]
+    )
+
+
+@pytest.mark.slow
+def test_correct_programs_keep_the_threads_of_their_libraries(shared: Suite) -> None:
+    shared.write(
+        test_it="""
+        import time, kopf, kr8s, pytest
+        from kubernetes import client, config
+
+        pytestmark = pytest.mark.parametrize("number", [1, 2, 3])
+        config.load_kube_config()
+        core = client.CoreV1Api()
+        LABEL = {"metadata": {"labels": {"checked": "yes"}}}
+
+        @kopf.timer("nodes", initial_delay=60, interval=3600)
+        def label(patch, **_):
+            patch.update(LABEL)
+
+        def with_async_req():
+            while True:
+                for node in core.list_node(async_req=True).get().items:
+                    core.patch_node(node.metadata.name, LABEL, async_req=True).get()
+                time.sleep(60)
+
+        def with_kr8s():
+            while True:
+                for node in kr8s.get("nodes"):
+                    node.patch(LABEL)
+                time.sleep(60)
+
+        def with_kopf():
+            kopf.run(standalone=True, clusterwide=True)
+
+        @pytest.mark.parametrize("main", [with_async_req, with_kr8s, with_kopf])
+        def test_nodes_are_labelled(kube32, main, number):
+            kube32.start(main)
+            kube32.advance("2m")
+            assert len(kube32.list("nodes", labels="checked")) == 2
+        """
+    )
+    result = shared.run("-Werror::kube32_sim.testing.ApiWarning", timeout=TIME_LIMIT)
+    result.assert_outcomes(passed=9)
