@@ -23,6 +23,8 @@ else:
     from _datetime import UTC, date, datetime, timedelta, timezone, tzinfo
 
 __all__ = [
+    "IS_LINUX",
+    "IS_WINDOWS",
     "UNIX_EPOCH",
     "UTC",
     "date",
@@ -38,6 +40,10 @@ __all__ = [
     "unmocked_os",
     "unmocked_time",
 ]
+
+# A test of a board's script may set `sys.platform` to "esp32". .ci/platform-types gives mypy these values.
+IS_LINUX = sys.platform == "linux"
+IS_WINDOWS = sys.platform == "win32"
 
 UNIX_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 """A module that is first imported under freezegun would keep an instance of its class, so this one is created here."""

@@ -6,9 +6,7 @@ engine for them.
 
 from __future__ import annotations
 
-import sys
-
-from kube32_sim.apimachinery.util.unmocked import hide_time_mocks
+from kube32_sim.apimachinery.util.unmocked import IS_LINUX, hide_time_mocks
 
 with hide_time_mocks():  # The first cluster imports this package, possibly in the middle of a test.
     from kube32_sim.apimachinery.errors import ApiError
@@ -22,7 +20,7 @@ with hide_time_mocks():  # The first cluster imports this package, possibly in t
     from kube32_sim.options.errors import OptionError, UnknownOptionError
     from kube32_sim.storage.interface import StoreError
 
-    if sys.platform != "linux":
+    if not IS_LINUX:
         import psutil  # noqa: F401 - The cluster's thread would otherwise import it under a test's mocks.
 
 __all__ = [

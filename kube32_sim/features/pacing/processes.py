@@ -17,7 +17,7 @@ from io import FileIO  # A test may have mocked `open`.
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.clock.real import IDLE_POLL_SECONDS
-from kube32_sim.apimachinery.util.unmocked import unmocked_os
+from kube32_sim.apimachinery.util.unmocked import IS_LINUX, unmocked_os
 
 COMPUTING_SHARE = 0.2  # of one CPU; a thread or process that uses more than this is computing
 # Code is ignored once it has computed for this many seconds without a result. A thread that does so while programs
@@ -66,7 +66,7 @@ def _list_ids(directory: str) -> set[int]:
 def list_children(pid: int = 0, *, ignored: Set[int] = frozenset()) -> set[int]:
     """Return the IDs of the running children of a process, which by default is this one, other than `ignored`."""
     pid = pid or os.getpid()
-    if sys.platform != "linux":
+    if not IS_LINUX:
         import psutil  # Import this only when it is needed, so that clusters start faster.
 
         children = set()
@@ -91,7 +91,7 @@ def list_children(pid: int = 0, *, ignored: Set[int] = frozenset()) -> set[int]:
 
 def read_process_name(pid: int) -> str:
     """Return the name of a process's command, or "unknown" if it has ended."""
-    if sys.platform == "linux":
+    if IS_LINUX:
         return os.fsdecode(_read_file(f"/proc/{pid}/comm") or b"unknown").strip()
     import psutil
 
@@ -106,7 +106,7 @@ def _list_tree(roots: Iterable[int]) -> set[int]:
 
 def _read_start_time(pid: int) -> float | None:
     """Return a value that tells a process from a later one with the same ID, or None if it has ended."""
-    if sys.platform == "linux":
+    if IS_LINUX:
         stat = _read_stat(pid, f"/proc/{pid}")
         return stat.start_ticks if stat else None
     import psutil
@@ -165,7 +165,7 @@ class CpuMonitor:
         idle = seconds
         for key in busy - self._ignored:
             usage = usages[key]
-            idle -= seconds if usage.wants_cpu or sys.platform != "linux" else used[key]
+            idle -= seconds if usage.wants_cpu or not IS_LINUX else used[key]
             # Charge each busy thread with the time of all. Python's threads take turns, and would otherwise add up.
             self._busy_seconds[key] += min(seconds, sum(used.values()))
             limit = MAX_BUSY_THREAD if is_starting and usage.pid == os.getpid() else MAX_BUSY_PROGRAM
@@ -177,7 +177,7 @@ class CpuMonitor:
 
 def _read_usage(children: set[int]) -> dict[int, _Stat]:
     """Return the CPU use of `children` and this process's other threads, by thread ID on Linux, or else by PID."""
-    if sys.platform == "linux":
+    if IS_LINUX:
         return {
             thread: stat
             for pid in (os.getpid(), *children)

@@ -10,11 +10,12 @@ import asyncio
 import os
 import selectors
 import socket
-import sys
 from _socket import socket as RawSocket  # noqa: N812 - tests and pytest-socket replace `socket.socket`.
 from contextlib import suppress
 from functools import cache
 from typing import Any
+
+from kube32_sim.apimachinery.util.unmocked import IS_LINUX
 
 _LOOPBACK_PREFIXES = ("127.", "::1", "::ffff:127.")
 # Without this type, wrapping a file descriptor would make it non-blocking if the process has a default timeout.
@@ -72,7 +73,7 @@ def _open_probe() -> tuple[RawSocket, RawSocket]:
 
 def flush_loopback() -> None:
     """Wait until what has been sent over loopback has arrived. Only Linux delivers it before `send` returns."""
-    if sys.platform != "linux":
+    if not IS_LINUX:
         sender, receiver = _open_probe()
         sender.send(b"\0")
         receiver.recv(1)

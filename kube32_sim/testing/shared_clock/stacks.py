@@ -5,11 +5,11 @@ from __future__ import annotations
 import faulthandler
 import os
 import signal
-import sys
 from contextlib import suppress
 from io import FileIO  # A test may have mocked `open`.
 from pathlib import Path
 
+from kube32_sim.apimachinery.util.unmocked import IS_WINDOWS
 from kube32_sim.testing.shared_clock.failures import HIDDEN_FILES
 from kube32_sim.testing.shared_clock.threads import POLL_SECONDS, Wait
 from kube32_sim.testing.shared_clock.timeline import get_real_time
@@ -21,14 +21,14 @@ _LAST_FRAME = 'File "<string>", line 1 in <module>'  # The main thread comes las
 
 def serve_stacks(directory: Path) -> None:
     """Make this process write its stacks when it gets SIGURG, which by default is ignored and so can do no harm."""
-    if sys.platform != "win32":
+    if not IS_WINDOWS:
         faulthandler.register(signal.SIGURG, os.open(directory / STACKS_FILE, os.O_WRONLY | os.O_CREAT | os.O_APPEND))
 
 
 def describe_stacks(pid: int, directory: Path) -> str:
     """Return the stack of each of a script's threads, in lines that follow a message, or "" if they are unknown."""
     dump = ""
-    if sys.platform != "win32":
+    if not IS_WINDOWS:
         with suppress(OSError), FileIO(directory / STACKS_FILE, "r+") as file:  # The script may have ended.
             file.truncate()
             os.kill(pid, signal.SIGURG)

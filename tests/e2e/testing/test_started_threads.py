@@ -193,3 +193,74 @@ def test_correct_programs_keep_the_threads_of_their_libraries(shared: Suite) -> 
     )
     result = shared.run("-Werror::kube32_sim.testing.ApiWarning", timeout=TIME_LIMIT)
     result.assert_outcomes(passed=9)
+
+
+def test_mocks_of_the_platform_and_of_threads_hold_no_later_test(shared: Suite) -> None:
+    shared.write(
+        board="import time\ntime.sleep(10_000)",
+        test_it="""
+        import sys, time, pytest
+        from unittest import mock
+
+        @pytest.fixture(params=["esp32", "darwin"])
+        def platform(request, monkeypatch):
+            monkeypatch.setattr(sys, "platform", request.param)
+
+        def test_platform(platform, kube32):
+            kube32.start("board.py")
+            time.sleep(3600)
+
+        @pytest.mark.kube32(clock="ticking")
+        def test_platform_on_another_clock(platform, kube32):
+            kube32.advance("1h")
+
+        def test_thread(kube32):
+            with mock.patch("threading.Thread"):
+                kube32.start(time.sleep, 10_000)
+
+        def test_later(kube32):
+            time.sleep(3600)
+        """,
+    )
+    shared.run(timeout=TIME_LIMIT).assert_outcomes(passed=6, warnings=0)
+
+
+def test_crash_of_the_clock_fails_the_running_test_and_no_later_one(shared: Suite) -> None:
+    shared.write(
+        test_it="""
+        import asyncio, threading, time, pytest
+        from unittest.mock import Mock
+        from kube32_sim.testing.shared_clock.driver import Driver
+
+        WAITS = {
+            "sleep": lambda kube32: time.sleep(3600),
+            "event": lambda kube32: threading.Event().wait(),
+            "asyncio": lambda kube32: asyncio.run(asyncio.sleep(3600)),
+            "advance": lambda kube32: kube32.advance("1h"),
+        }
+
+        @pytest.fixture
+        def break_clock(monkeypatch):
+            crash = Mock(side_effect=LookupError("planted"))
+            return lambda: monkeypatch.setattr(Driver, "_wake_overdue_threads", crash)
+
+        @pytest.mark.parametrize("wait", WAITS)
+        def test_crash(kube32, break_clock, wait):
+            break_clock()
+            WAITS[wait](kube32)
+
+        @pytest.fixture
+        def advanced(kube32, break_clock):
+            break_clock()
+            kube32.advance("1h")
+
+        def test_crash_in_a_fixture(advanced):
+            pass
+
+        def test_later(kube32):
+            time.sleep(3600)
+        """
+    )
+    result = shared.run(timeout=TIME_LIMIT)
+    result.assert_outcomes(passed=1, failed=4, errors=6)  # Each cluster's teardown raises the crash too.
+    result.stdout.fnmatch_lines(["*_ test_crash?sleep? _*", "*the shared clock crashed with LookupError: planted; *"])
