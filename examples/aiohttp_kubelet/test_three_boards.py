@@ -2,12 +2,15 @@
 
 import pytest
 
+from kube32_sim.testing import matching
+
 LED = {
     "apiVersion": "v1",
     "kind": "Pod",
     "metadata": {"name": "led"},
     "spec": {"containers": [{"name": "led", "image": "led:1"}]},
 }
+NOT_READY = matching({"status": {"conditions": [{"type": "Ready", "status": "False"}]}})
 
 
 @pytest.mark.kube32(nodes=0)
@@ -16,6 +19,7 @@ def test_pod_leaves_a_board_that_is_cut_off(kube32):
     kube32.apply(LED)
     [pod] = kube32.wait_for("pod/led", "condition=Ready")
     lost = pod["spec"]["nodeName"]
+    kube32.clear_requests()  # A board may report NotReady while it starts.
 
     kube32.fault(lost, "partitioned")
     kube32.advance("6m")  # Pods are evicted 330 seconds after a board's last heartbeat.
@@ -26,3 +30,5 @@ def test_pod_leaves_a_board_that_is_cut_off(kube32):
     kube32.wait_for(f"node/{lost}", "condition=Ready", timeout="10s")
     for other in {"desk", "hall", "shed"} - {lost}:
         assert "NodeNotReady" not in [event["reason"] for event in kube32.events(f"node/{other}")]
+        accepted = [request.body for request in kube32.requests(reference=f"node/{other}") if request.code == 200]
+        assert NOT_READY not in accepted  # A board's own report records no Event.
