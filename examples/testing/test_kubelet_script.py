@@ -17,6 +17,7 @@ def test_pod_moves_when_the_script_stops(kube32):
         script.heartbeat()
         kube32.advance("5s")
     assert "NodeNotReady" not in [event["reason"] for event in kube32.events("node/desk")]
+    kube32.assert_object("pod/led", {"spec": {"nodeName": "desk"}, "status": {"phase": "Running"}})
 
     kube32.advance("330s")  # The script stops.
     kube32.assert_object("node/desk", {"status": {"conditions": [{"type": "Ready", "status": "Unknown"}]}})
