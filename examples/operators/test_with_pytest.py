@@ -24,6 +24,7 @@ def test_operator_recovers_from_a_missing_permission_and_a_crash(kube32: Kube32)
     kube32.run_locally(image="example.com/blinky-operator:*", command=command)
     kube32.apply([BLINKY / "crd.yaml", BLINKY / "rbac.yaml", BLINKY / "operator.yaml"])
     kube32.wait_for("deployment/blinky-operator", "condition=Available")
+    kube32.wait_for_watch("blinkies")  # An operator that watches the wrong type is available too.
 
     # Without permission to write Deployments, the operator reports the error and keeps trying.
     rules = kube32.get("role/blinky-operator")["rules"]

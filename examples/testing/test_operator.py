@@ -57,14 +57,16 @@ def test_pods_move_off_failed_node(kube32: Kube32) -> None:
     (lost, *_) = (pod["spec"]["nodeName"] for pod in kube32.list("pods"))
     kube32.fault(lost, "stopped")
     kube32.advance("330s")
-    kube32.wait_for("pods", "condition=Ready")
-    assert lost not in [pod["spec"]["nodeName"] for pod in kube32.list("pods")]
+    pods = kube32.wait_for("pods", "condition=Ready")
+    assert len(pods) == 2  # The lost pod has moved, and is not just gone.
+    assert lost not in [pod["spec"]["nodeName"] for pod in pods]
 
 
 @pytest.mark.usefixtures("operator")
 def test_blinky_is_deleted_after_its_pods(kube32: Kube32) -> None:
     kube32.apply(blinky("hall", boards=1))
-    kube32.wait_for("pods", "condition=Ready")
+    [pod] = kube32.wait_for("pods", "condition=Ready")
+    kube32.fault(pod["spec"]["nodeName"], "partitioned", "2m")  # The pod cannot stop, so the operator has to wait.
     kube32.delete("blinky/hall")
     kube32.wait_for("blinky/hall", "delete")
     assert kube32.list("pods") == []
