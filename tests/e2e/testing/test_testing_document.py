@@ -12,26 +12,20 @@ from kube32_sim.testing import AsyncKube32, Kube32
 from tests.support.documents import Page, blocks
 from tests.support.plugin import Suite
 from tests.support.servers import CLONE
+from tests.support.shown_projects import (
+    GUIDE,
+    KUBELET_GUIDE,
+    REFERENCE,
+    write_further_guides_project,
+    write_guide_project,
+    write_kubelet_guide_project,
+    write_readme_project,
+)
 
 pytestmark = pytest.mark.slow
 
 
-GUIDE = Page("docs/how-to/testing.md").text
-REFERENCE = Page("docs/reference/pytest.md").text
 EXAMPLES = CLONE / "examples/testing"
-KUBELET_GUIDE = Page("docs/how-to/external-kubelet.md").text
-
-
-def write_guide_project(suite: Suite, old: str = "", new: str = "") -> None:
-    """Write the testing guide's files, with one change in the page."""
-    assert old in GUIDE
-    guide = GUIDE.replace(old, new)
-    [settings] = blocks(guide, "ini")
-    [async_setting] = re.findall(r"`(asyncio_\w+ = \w+)`", guide)
-    program, *tests = blocks(guide, "python")
-    suite.settings(settings + async_setting)
-    suite.write(boards=program, **{f"test_guide_{number}": text for number, text in enumerate(tests)})
-    shutil.copy(CLONE / "examples/esp32_kubelet.py", suite.home)
 
 
 def test_guide_code_blocks_pass(suite: Suite) -> None:
@@ -64,14 +58,8 @@ def test_guide_fails_a_program_that_deletes_the_pod(suite: Suite) -> None:
 
 @pytest.mark.parametrize("clock", ["", "kube32_clock = shared"], ids=["default-clock", "shared-clock"])
 def test_code_blocks_of_the_reference_and_the_further_guides_pass(suite: Suite, clock: str) -> None:
-    [settings] = blocks(REFERENCE, "toml")
-    suite.settings("[pytest]\n" + re.sub(r'^\[.*\]$|"', "", settings, flags=re.M) + clock)
-    pages = Page("docs/how-to/mocks.md").text + Page("docs/how-to/real-time.md").text + REFERENCE
-    # test_pyfakefs.py runs the conftest.py.
-    program, *tests = (block for block in blocks(pages, "python") if not block.startswith("# conftest.py"))
-    suite.write(probe=program, **{f"test_document_{number}": text for number, text in enumerate(tests)})
-    shutil.copy(CLONE / "examples/esp32_kubelet.py", suite.home)
-    suite.run("-pno:asyncio").assert_outcomes(passed=len(tests), warnings=0)
+    test_count = write_further_guides_project(suite, clock)
+    suite.run("-pno:asyncio").assert_outcomes(passed=test_count, warnings=0)
 
 
 def test_role_check_finds_a_missing_verb(suite: Suite) -> None:
@@ -193,17 +181,6 @@ def test_unittest_recipe_stops_in_set_up_without_pytest() -> None:
         names["NodeTest"]().setUp()
 
 
-def write_readme_project(suite: Suite, old: str = "", new: str = "") -> None:
-    """Write the README's files under the names in their first lines, with one change in the code."""
-    readme = Page("README.md").text
-    assert old in readme
-    [settings] = blocks(readme, "ini")
-    suite.settings(settings)
-    for block in blocks(readme, "python"):
-        if name := re.match(r"# (\w+)\.py\n", block):
-            suite.write(**{name[1]: block.replace(old, new)})
-
-
 def test_readme_tests_pass(suite: Suite) -> None:
     write_readme_project(suite)
     suite.run("-pno:asyncio").assert_outcomes(passed=2, warnings=0)
@@ -244,16 +221,6 @@ def test_readme_fails_a_script_that_lets_its_lease_expire(suite: Suite, old: str
     result = suite.run("-pno:asyncio", "test_kubelet.py")
     result.assert_outcomes(failed=1)
     result.stdout.fnmatch_lines(["E *assert 'NodeNotReady' not in*"])
-
-
-def write_kubelet_guide_project(suite: Suite, old: str = "", new: str = "") -> None:
-    """Write the guide's files, with one change in the script."""
-    [settings] = blocks(KUBELET_GUIDE, "ini")
-    half_hour, power_cut = blocks(KUBELET_GUIDE, "python")
-    script = (CLONE / "examples/esp32_kubelet.py").read_text(encoding="utf-8")
-    assert old in script
-    suite.settings(settings)
-    suite.write(test_board=half_hour + power_cut, esp32_kubelet=script.replace(old, new))
 
 
 def test_kubelet_guide_passes_the_example(suite: Suite) -> None:
