@@ -1,0 +1,317 @@
+"""Check that the tests in the README, the guides and the examples fail with a broken program.
+
+Each twin is a shown program with one mistake. Other tests run the same projects with the correct programs.
+Each case starts pytest, so this module is not among the examples that `.ci/run` checks for every change.
+"""
+
+from __future__ import annotations
+
+import re
+import shutil
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+
+from tests.support.documents import Page, blocks
+from tests.support.plugin import Suite
+from tests.support.ports import reserve_port
+from tests.support.servers import CLONE
+from tests.support.shown_projects import (
+    write_further_guides_project,
+    write_guide_project,
+    write_kubelet_guide_project,
+    write_readme_project,
+)
+
+pytestmark = pytest.mark.slow
+
+EXAMPLES = CLONE / "examples"
+
+
+def write_three_boards_project(suite: Suite) -> None:
+    shutil.copytree(EXAMPLES / "aiohttp_kubelet", suite.home, dirs_exist_ok=True)
+
+
+def write_kopf_project(suite: Suite) -> None:
+    shutil.copytree(EXAMPLES / "operators/blinky", suite.home / "operators/blinky")
+    shutil.copy(EXAMPLES / "testing/pytest.ini", suite.home)
+    suite.write(**{"testing/test_operator": Page(EXAMPLES / "testing/test_operator.py").text})
+
+
+def write_operator_guide_project(suite: Suite) -> None:
+    [test] = blocks(Page("docs/how-to/operators.md").text, "python")
+    suite.write(test_operator=test)
+    shutil.copytree(EXAMPLES / "operators/blinky", suite.home / "blinky")
+    # Another test may be running this operator on its usual port.
+    manifest = suite.home / "blinky/operator.yaml"
+    manifest.write_text(manifest.read_text(encoding="utf-8").replace("18032", str(reserve_port())), encoding="utf-8")
+
+
+@dataclass(frozen=True, kw_only=True)
+class Twin:
+    """A mistake in a shown program, and the line of a shown test that must notice it.
+
+    Attributes:
+        old: Text that occurs once in the project's Python files. The mistake replaces it with `new`.
+        fails_at: The beginning of the statement that must fail.
+    """
+
+    write_project: Callable[[Suite], object]
+    test: str
+    mistake: str
+    old: str
+    new: str
+    fails_at: str
+
+
+ONLY_READS = "assert {request.verb for request in kube32.requests()}"
+OTHER_BOARD = 'kube32.assert_object("node/esp32-node-01"'
+SAME_POD = 'kube32.assert_object("pod/web", pod)'
+NODE_IS_READY = 'kube32.wait_for("node/desk", "condition=Ready", timeout="10s")'
+NO_OWN_REPORT = "assert NOT_READY not in accepted"
+
+CORDON = '{"spec": {"unschedulable": True}}'
+NOT_READY = '{"status": {"conditions": [{"type": "Ready", "status": "False"}]}}'
+
+
+def cordon_all_boards(api: str) -> str:
+    return f"for each in {api}.list_node().items: {api}.patch_node(each.metadata.name, {CORDON})"
+
+
+def cordon_healthy_board(api: str) -> str:
+    """Return a line that cordons esp32-node-01 with the verb `update`."""
+    return (
+        f'healthy = {api}.read_node("esp32-node-01"); healthy.spec.unschedulable = True; '
+        f'healthy.metadata.resource_version = None; {api}.replace_node("esp32-node-01", healthy)'
+    )
+
+
+DROP_LOST_PODS = """
+@kopf.on.event("nodes")
+def drop_lost_pods(name, spec, **_):
+    for pod in list_pods("default", "hall") if spec.get("taints") else ():
+        if pod.spec.node_name == name:
+            client.AppsV1Api().patch_namespaced_deployment("hall", "default", {"spec": {"replicas": 1}})
+            client.CoreV1Api().delete_namespaced_pod(pod.metadata.name, "default", grace_period_seconds=0)
+
+
+def build_deployment("""
+
+TWINS = [
+    Twin(
+        write_project=write_kubelet_guide_project,
+        test="test_power_cut",
+        mistake="never-rejoins",
+        old=", tolerate=[409]",
+        new="",
+        fails_at=NODE_IS_READY,
+    ),
+    Twin(
+        write_project=write_kubelet_guide_project,
+        test="test_busy_half_hour",
+        mistake="registers-after-every-error",
+        old="time.sleep(min(interval, 1))",
+        new="time.sleep(min(interval, 1)); self.is_registered = False",
+        fails_at=NO_OWN_REPORT,
+    ),
+    Twin(
+        write_project=write_kubelet_guide_project,
+        test="test_busy_half_hour",
+        mistake="reports-not-ready-after-an-error",
+        old="time.sleep(min(interval, 1))",
+        new=f"""with suppress(OSError, HTTPException):
+                    self.send("PATCH", "/api/v1/nodes/desk", {NOT_READY})
+                time.sleep(min(interval, 1))""",
+        fails_at=NO_OWN_REPORT,
+    ),
+    *(
+        Twin(
+            write_project=write_readme_project,
+            test="test_node_is_ready_until_the_script_is_killed",
+            mistake=f"registers-after-{minutes}-minutes",
+            old='send("POST"',
+            new=f'time.sleep({minutes} * 60); send("POST"',
+            fails_at=NODE_IS_READY,
+        )
+        for minutes in (9, 15)
+    ),
+    Twin(
+        write_project=write_guide_project,
+        test="test_healthy_boards_are_left_alone",
+        mistake="cordons-a-healthy-board",
+        old="def cordon_lost_boards():",
+        new=f"def cordon_lost_boards():\n    {cordon_healthy_board('core')}",
+        fails_at=ONLY_READS,
+    ),
+    Twin(
+        write_project=write_guide_project,
+        test="test_lost_board_is_cordoned",
+        mistake="cordons-a-healthy-board",
+        old="def cordon_lost_boards():",
+        new=f"def cordon_lost_boards():\n    {cordon_healthy_board('core')}",
+        fails_at=OTHER_BOARD,
+    ),
+    Twin(
+        write_project=write_guide_project,
+        test="test_lost_board_is_cordoned",
+        mistake="cordons-all-boards",
+        old=f"core.patch_node(node.metadata.name, {CORDON})",
+        new=cordon_all_boards("core"),
+        fails_at=OTHER_BOARD,
+    ),
+    Twin(
+        write_project=write_guide_project,
+        test="test_board_is_cordoned_after_five_silent_minutes",
+        mistake="cordons-a-healthy-board",
+        old="time.sleep(30)",
+        new=f"{cordon_healthy_board('client.CoreV1Api()')}; time.sleep(30)",
+        fails_at=ONLY_READS,
+    ),
+    Twin(
+        write_project=write_guide_project,
+        test="test_board_is_cordoned_after_five_silent_minutes",
+        mistake="cordons-all-boards",
+        old=f"client.CoreV1Api().patch_node(lease.metadata.name, {CORDON})",
+        new=cordon_all_boards("client.CoreV1Api()"),
+        fails_at=OTHER_BOARD,
+    ),
+    Twin(
+        write_project=write_guide_project,
+        test="test_board_is_cordoned_after_five_silent_minutes",
+        mistake="cordons-after-250-seconds",
+        old="timedelta(minutes=5)",
+        new="timedelta(seconds=250)",
+        fails_at=ONLY_READS,
+    ),
+    Twin(
+        write_project=write_further_guides_project,
+        test="test_only_a_lost_board_is_cordoned",
+        mistake="cordons-a-healthy-board",
+        old="while not stop.is_set():",
+        new=f"{cordon_healthy_board('api')}\n    while not stop.is_set():",
+        fails_at=ONLY_READS,
+    ),
+    Twin(
+        write_project=write_further_guides_project,
+        test="test_only_a_lost_board_is_cordoned",
+        mistake="cordons-all-boards",
+        old=f"api.patch_node(node.metadata.name, {CORDON})",
+        new=cordon_all_boards("api"),
+        fails_at=OTHER_BOARD,
+    ),
+    Twin(
+        write_project=write_guide_project,
+        test="test_running_pod_is_left_alone",
+        mistake="replaces-the-pod",
+        old="# Run your program here.",
+        new="""kube32.delete("pod/web")
+    kube32.wait_for("pod/web", "delete")
+    kube32.apply({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "web"}, "spec": spec})""",
+        fails_at=SAME_POD,
+    ),
+    Twin(
+        write_project=write_guide_project,
+        test="test_running_pod_is_left_alone",
+        mistake="changes-the-image",
+        old="# Run your program here.",
+        new="""changed = kube32.get("pod/web")
+    changed["spec"]["containers"][0]["image"] = "web:2"
+    kube32.patch("pod/web", {"spec": changed["spec"]})""",
+        fails_at=SAME_POD,
+    ),
+    Twin(
+        write_project=write_guide_project,
+        test="test_running_pod_is_left_alone",
+        mistake="deletes-the-node",
+        old="# Run your program here.",
+        new='kube32.delete("node/" + kube32.get("pod/web")["spec"]["nodeName"])',
+        fails_at=SAME_POD,
+    ),
+    Twin(
+        write_project=write_guide_project,
+        test="test_node_fails_when_its_script_is_killed",
+        mistake="stops-renewing",
+        old="time.sleep(min(interval, until_heartbeat))",
+        new="time.sleep(3600)",
+        fails_at='assert "NodeNotReady" not in',
+    ),
+    Twin(
+        write_project=write_further_guides_project,
+        test="test_pod_moves_when_the_script_stops",
+        mistake="never-starts-the-pod",
+        old='phase not in ("Succeeded", "Failed")',
+        new="False",
+        fails_at='kube32.assert_object("pod/led", {"spec": {"nodeName": "desk"}',
+    ),
+    Twin(
+        write_project=write_further_guides_project,
+        test="test_pod_is_running",
+        mistake="takes-pending-for-running",
+        old='.status.phase == "Running"',
+        new='.status.phase in ("Pending", "Running")',
+        fails_at='kube32.assert_object("pod/led", {"status": {"phase": "Running"}})',
+    ),
+    Twin(
+        write_project=write_operator_guide_project,
+        test="test_operator_recovers_from_a_missing_permission_and_a_crash",
+        mistake="watches-the-wrong-group",
+        old='"example.com", "v1"',
+        new='"example.org", "v1"',
+        fails_at='kube32.wait_for_watch("blinkies")',
+    ),
+    Twin(
+        write_project=write_kopf_project,
+        test="test_blinky_is_deleted_after_its_pods",
+        mistake="does-not-wait",
+        old="if list_pods(namespace, name):",
+        new="if False:",
+        fails_at='assert kube32.list("pods") == []',
+    ),
+    Twin(
+        write_project=write_kopf_project,
+        test="test_pods_move_off_failed_node",
+        mistake="drops-the-lost-pod",
+        old="def build_deployment(",
+        new=DROP_LOST_PODS,
+        fails_at="assert len(pods) == 2",
+    ),
+    Twin(
+        write_project=write_three_boards_project,
+        test="test_pod_leaves_a_board_that_is_cut_off",
+        mistake="reports-all-boards-not-ready",
+        old="await asyncio.sleep(1)",
+        new=f"""for name in ("desk", "hall", "shed"):
+                    with suppress(aiohttp.ClientError, TimeoutError):
+                        await self.send("PATCH", "/api/v1/nodes/" + name, {NOT_READY})
+                await asyncio.sleep(1)""",
+        fails_at=NO_OWN_REPORT,
+    ),
+]
+
+
+def break_program(project: Path, twin: Twin) -> None:
+    sources = {path: path.read_text(encoding="utf-8") for path in project.rglob("*.py")}
+    assert sum(source.count(twin.old) for source in sources.values()) == 1, "the shown program has changed"
+    for path, source in sources.items():
+        path.write_text(source.replace(twin.old, twin.new), encoding="utf-8")
+
+
+def find_node_id(project: Path, test: str) -> str:
+    """Name the test's file too, so that pytest does not import the clients that the other files use."""
+    [path] = (path for path in project.rglob("test_*.py") if f"def {test}(" in path.read_text(encoding="utf-8"))
+    return f"{path}::{test}"
+
+
+@pytest.mark.parametrize("twin", TWINS, ids=lambda twin: f"{twin.test.removeprefix('test_')}-{twin.mistake}")
+def test_shown_test_fails_with_a_broken_program(suite: Suite, twin: Twin) -> None:
+    twin.write_project(suite)
+    break_program(suite.home, twin)
+
+    result = suite.run("-pno:asyncio", find_node_id(suite.home, twin.test))
+
+    result.assert_outcomes(failed=1)
+    # The first frame of the traceback is the test's own.
+    statement, *_ = re.findall(r"^> +(.*)", result.stdout.str(), re.M)
+    assert statement.startswith(twin.fails_at)
