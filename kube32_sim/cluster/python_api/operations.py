@@ -213,8 +213,8 @@ class ClusterOperations:
         name = (manifest.get("metadata") or {}).get("name")
         self._note_write(resource_type, target_namespace, name)
         self._check_strict("create", resource_type, manifest)
-        if resource_type.schema:  # The in-process client skips decoding, which is what finds unknown fields.
-            bodies.decode_body(orjson.dumps(manifest), "application/json", resource_type, field_validation.STRICT)
+        # The in-process client would drop unknown fields without an error.
+        bodies.decode_body(orjson.dumps(manifest), "application/json", resource_type, field_validation.STRICT)
         await self._wait_until_idle()
         resource = Reference(resource_type, target_namespace, "").resource
         # Hold the warnings back, because a generated name is known only once the object exists.

@@ -25,7 +25,7 @@ from kube32_sim.cluster.event_loop import THREAD_NAME
 from kube32_sim.options import OptionError, ServeOptions
 from kube32_sim.testing import Kube32
 from tests.support import objects
-from tests.support.crds import definition
+from tests.support.crds import ANY_OBJECT_SCHEMA, custom_object, definition, definition_manifest, object_schema, version
 from tests.support.handles import BlockingClient, get_engine, run_in_cluster
 from tests.support.servers import command_environment, run_python
 from tests.support.waiting import WAIT_TIMEOUT, until
@@ -103,10 +103,31 @@ def test_unknown_fields_are_rejected(cluster: Kube32) -> None:
     assert cluster.list("nodes", labels="a=b") == []
 
 
+def test_create_rejects_unknown_field_of_custom_resource(cluster: Kube32) -> None:
+    schema = object_schema(spec=object_schema(color={"type": "string"}))
+    cluster.apply(definition_manifest("widgets", "Widget", version(schema=schema)))
+    with pytest.raises(ApiError, match=r'unknown field "spec.colour"'):
+        cluster.create(custom_object("one", spec={"colour": "red"}))
+    with pytest.raises(ApiError, match=r'unknown field "metadata.lables"'):
+        cluster.create(custom_object("one", metadata={"lables": {"a": "b"}}))
+    assert cluster.list("widgets") == []
+
+
+def test_create_accepts_preserved_fields_of_custom_resource_that_was_read_back(cluster: Kube32) -> None:
+    cluster.apply(definition_manifest("widgets", "Widget", version(schema=object_schema(spec=ANY_OBJECT_SCHEMA))))
+    stored = cluster.create(custom_object("one", spec={"colour": "red"}))
+    stored["metadata"] |= {"name": "two", "resourceVersion": ""}
+    assert cluster.create(stored)["spec"] == {"colour": "red"}
+
+
 def test_custom_resource_can_be_applied_with_its_crd(cluster: Kube32) -> None:
     crd = {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition", **definition("widgets")}
-    version, group = crd["spec"]["versions"][0]["name"], crd["spec"]["group"]
-    custom = {"apiVersion": f"{group}/{version}", "kind": crd["spec"]["names"]["kind"], "metadata": {"name": "one"}}
+    version_name, group = crd["spec"]["versions"][0]["name"], crd["spec"]["group"]
+    custom = {
+        "apiVersion": f"{group}/{version_name}",
+        "kind": crd["spec"]["names"]["kind"],
+        "metadata": {"name": "one"},
+    }
     cluster.apply([crd, custom])
     assert cluster.get("widget/one") == cluster.get(f"widgets.{group}/one")
     cluster.delete("widget/one")
