@@ -265,7 +265,7 @@ def pytest_runtest_makereport_unawaited(item: pytest.Item, call: pytest.CallInfo
 
 
 @pytest.hookimpl(trylast=True)
-def pytest_runtest_teardown(item: pytest.Item) -> None:
+def pytest_runtest_teardown(item: pytest.Item, nextitem: pytest.Item | None) -> None:
     """Show the API's warnings in pytest's summary, because most clients hide them."""
     clusters = item.config.stash[CLUSTERS]
     texts = item.config.stash.get(WARNINGS, [])
@@ -280,7 +280,8 @@ def pytest_runtest_teardown(item: pytest.Item) -> None:
         entry.engine.programs.unskipped_code.clear()
         texts += map(entry.running.operations.reword_hints, request_log.pop_warnings())
         texts += entry.pop_ineffective_calls()
-        if entry.running.is_closed:
+        # The clusters of --kube32-cluster and --kube32-kind may still be running after the last test.
+        if entry.running.is_closed or nextitem is None:
             # If a fault rule matched no request, the test has passed without exercising the failure that it is about.
             texts += entry.engine.faults.describe_unused_rules()
     clusters[:] = [entry for entry in clusters if not entry.running.is_closed]

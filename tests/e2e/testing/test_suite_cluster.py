@@ -45,6 +45,29 @@ def test_suite_uses_the_cluster_from_import_until_exit(suite: Suite, monkeypatch
     assert (suite.home / "at-exit").read_text() != str(own)
 
 
+def test_only_the_fault_that_no_test_has_triggered_gets_a_warning(suite: Suite) -> None:
+    suite.write(
+        test_it="""
+        import urllib.error, urllib.request, pytest
+
+        @pytest.fixture(scope="module", autouse=True)
+        def fault_for_a_later_test(kube32_session):
+            kube32_session.api_fault("list", "nodes", 503)
+
+        def test_unused_fault(kube32_session):
+            kube32_session.api_fault("create", "pods", 500)
+
+        def test_later(kube32_session):
+            with pytest.raises(urllib.error.HTTPError, match="503") as raised:
+                urllib.request.urlopen(f"{kube32_session.url}/api/v1/nodes")
+            raised.value.close()
+        """
+    )
+    result = suite.run(*CLUSTER)
+    result.assert_outcomes(passed=2, warnings=1)
+    result.stdout.fnmatch_lines(["*ApiWarning: fault rule fault-2 (500 for create pods) injected nothing*"])
+
+
 @pytest.mark.slow
 def test_each_xdist_worker_has_its_own_cluster(suite: Suite) -> None:
     suite.write(conftest=CONFTEST, test_it=TESTS)
