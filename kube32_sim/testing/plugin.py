@@ -314,11 +314,34 @@ def _issue_warning(item: pytest.Item, text: str, *, path: str | None = None) -> 
 
 
 def _read_marker_options(request: pytest.FixtureRequest) -> list[Mapping[str, Any]]:
+    """Return the options of a test's markers, beginning with the closest."""
     request.node.stash[_HAS_USED_MARKERS] = True
-    markers = list(request.node.iter_markers(NAME))
+    markers = []
+    for node, marker in request.node.iter_markers_with_node(NAME):
+        # Most versions of pytest list a base class's markers first, so put all of the class's in order here. A marker
+        # that is then listed twice changes nothing, and one that a hook has added keeps its place.
+        declared = _list_class_markers(node.obj) if isinstance(node, pytest.Class) else []
+        markers += declared if marker in declared else [marker]
     if any(marker.args for marker in markers):
         pytest.fail(f"@pytest.mark.{NAME} takes only keyword arguments, such as {NAME}(nodes=3)", pytrace=False)
     return [marker.kwargs for marker in markers]
+
+
+def _list_class_markers(test_class: type) -> list[pytest.Mark]:
+    """Return our markers on a class and its bases, in the method resolution order."""
+    markers = []
+    for owner in test_class.__mro__:
+        own = _select_markers(vars(owner).get("pytestmark", []))
+        inherited = _select_markers(getattr(super(owner, owner), "pytestmark", []))
+        # Before pytest 7.2, a decorator copies the inherited markers to the start of the class's own list.
+        markers += own[len(inherited) :] if own[: len(inherited)] == inherited else own
+    return markers
+
+
+def _select_markers(pytestmark: Any) -> list[pytest.Mark]:
+    """Return our markers in a `pytestmark` attribute, which holds a mark, a decorator or a list of them."""
+    entries = pytestmark if isinstance(pytestmark, list) else [pytestmark]
+    return [getattr(entry, "mark", entry) for entry in entries if entry.name == NAME]
 
 
 def _refuse_under_pyfakefs() -> None:
