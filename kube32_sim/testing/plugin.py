@@ -55,6 +55,11 @@ NAME = FIXTURE
 _FAILURE = pytest.StashKey[str]()  # the text of a failed test's report
 _HAS_USED_MARKERS = pytest.StashKey[bool]()
 _IS_WATCHED = pytest.StashKey[bool]()  # for requests to the session's cluster
+_IGNORED_PARAMETER = (
+    "the {name} fixture ignores the parameter that it gets with indirect=True. To configure a cluster for each case, "
+    f"use the {NAME} fixture, and parametrize another argument with values such as "
+    f"pytest.param(3, marks=pytest.mark.{NAME}(nodes=3))."
+)
 
 
 class _ProgressHandler(logging.Handler):
@@ -166,12 +171,14 @@ def pytest_pyfunc_call(pyfuncitem: pytest.Function) -> Generator[None, Any, None
 
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
-    """Add the state of the test's clusters to the report of a failure, and warn about a marker without effect."""
+    """Add the state of the test's clusters to the report of a failure, and warn about options without effect."""
     report: pytest.TestReport = (yield).get_result()
     has_run = report.when == "call" and not report.skipped
     if has_run and item.get_closest_marker(NAME) and _HAS_USED_MARKERS not in item.stash:
         text = f"@pytest.mark.{NAME}: this test starts no cluster, so the marker has no effect; add the {NAME} fixture"
         add_warning(item.config, text)
+    if has_run:
+        _warn_about_ignored_parameters(item)
     if report.skipped:  # The test may have ended before it could create what it had prepared for.
         for entry in item.config.stash[CLUSTERS]:
             entry.pop_ineffective_calls()
@@ -183,6 +190,18 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
     if hint := explain_scope_mismatch(report.longreprtext):
         report.sections.append(("kube32-sim", hint))
     _add_cluster_sections(item, report, getattr(item, "funcargs", None) or {})
+
+
+def _warn_about_ignored_parameters(item: pytest.Item) -> None:
+    """Warn if a test passes a parameter to one of our fixtures. A project's override of one may use the parameter."""
+    if not isinstance(item, pytest.Function) or not hasattr(item, "callspec"):
+        return
+    for name, value in item.callspec.params.items():
+        # pytest has no public way to find a fixture's definitions. The last one is the closest to the test.
+        definitions = item._fixtureinfo.name2fixturedefs.get(name)
+        is_ours = bool(definitions) and definitions[-1].func.__module__ == __name__
+        if is_ours and value is not None:  # None asks for nothing, and may only carry the marks of a `pytest.param`.
+            add_warning(item.config, _IGNORED_PARAMETER.format(name=name))
 
 
 def _iter_used_clusters(item: pytest.Item, fixture_values: Mapping[str, object]) -> Iterator[FixtureCluster]:

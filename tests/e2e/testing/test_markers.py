@@ -1,4 +1,4 @@
-"""Test which marker configures a test's cluster."""
+"""Test which marker configures a test's cluster, and the warning about a parameter that cannot configure it."""
 
 from __future__ import annotations
 
@@ -54,7 +54,63 @@ class TestOuter:
         assert kube32.options.nodes == 6
 """
 
+IGNORED_PARAMETERS = """
+import pytest
+
+@pytest.mark.parametrize("kube32", [{"nodes": 3}], indirect=True)
+def test_own(kube32): ...
+
+@pytest.mark.parametrize(("kube32_factory", "nodes"), [(3, 3)], indirect=["kube32_factory"])
+def test_factory(kube32_factory, nodes): ...
+
+@pytest.mark.parametrize("kube32_template", [3], indirect=True)
+def test_template(kube32_template): ...
+
+@pytest.mark.parametrize("kube32_session", [3], indirect=True)
+def test_session(kube32_session): ...
+"""
+
+USED_PARAMETERS = """
+import pytest
+
+@pytest.mark.parametrize("kube32", [3])
+def test_direct(kube32):
+    assert kube32 == 3
+
+@pytest.mark.parametrize("nodes", [pytest.param(3, marks=pytest.mark.kube32(nodes=3))])
+def test_remedy(kube32, nodes):
+    assert kube32.options.nodes == 3
+
+@pytest.mark.parametrize("kube32", [pytest.param(None, marks=pytest.mark.kube32(nodes=3))], indirect=True)
+def test_only_marks(kube32):
+    assert kube32.options.nodes == 3
+
+class TestOverride:
+    @pytest.fixture
+    def kube32(self, kube32, request):
+        kube32.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": request.param}})
+        return kube32
+
+    @pytest.mark.parametrize("kube32", ["shop"], indirect=True)
+    def test_it(self, kube32):
+        kube32.get("namespace/shop")
+"""
+
 
 def test_closest_marker_wins_among_classes_and_parameters(suite: Suite) -> None:
     suite.write(test_it=INHERITED)
     suite.run().assert_outcomes(passed=8)
+
+
+def test_only_parameters_that_our_fixtures_ignore_get_a_warning(suite: Suite) -> None:
+    suite.write(test_ignored=IGNORED_PARAMETERS, test_used=USED_PARAMETERS)
+    result = suite.run()
+    result.assert_outcomes(passed=8, warnings=4)
+    result.stdout.fnmatch_lines(
+        [
+            "*test_ignored.py:*: the kube32 fixture ignores *pytest.param(3, marks=pytest.mark.kube32(nodes=3))*",
+            "*test_ignored.py:*: the kube32_factory fixture ignores *",
+            "*test_ignored.py:*: the kube32_template fixture ignores *",
+            "*test_ignored.py:*: the kube32_session fixture ignores *",
+        ]
+    )
