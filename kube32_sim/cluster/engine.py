@@ -155,6 +155,8 @@ class Engine:
         server = await self._start_server()
         if local_rules:
             await self.add_local_rules(local_rules)
+        if template is not None and self.runtime.local_programs is not None:
+            self.runtime.local_programs.template = template.runtime.local_programs
         # A memory store is discarded if the start fails, so it needs no protection from a refused file.
         if fleet and self.options.store_config.kind != "memory":
             await check_fleet(self.client.with_dry_run(), self.store, fleet, self.profile)

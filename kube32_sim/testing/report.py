@@ -204,7 +204,7 @@ def _list_unmatched(engine: Engine, containers: Sequence[Container]) -> list[str
         if any(behavior.matches(pod, spec) for pod, spec in containers):
             continue
         line = behavior.display_name
-        if remedy := suggest_image_pattern(behavior, images):
+        if remedy := suggest_image_pattern(behavior.match, images):
             line += f": {remedy}"
         lines.append(line)
     return lines

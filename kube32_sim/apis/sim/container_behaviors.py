@@ -148,8 +148,7 @@ class ContainerBehavior(NamedTuple):
         """The behavior as its author knows it: by its name or, if that was generated, by the call that created it."""
         if not GENERATED_NAME.fullmatch(self.name):
             return f"ContainerBehavior {self.name}"
-        selectors = [f'{key}="{self.match[field]}", ' for key, field in MATCH_ARGUMENTS.items() if field in self.match]
-        return f"set_behavior({''.join(selectors)}...)"
+        return format_call("set_behavior", self.match)
 
     @property
     def applies_before_start(self) -> bool:
@@ -173,6 +172,12 @@ class ContainerBehavior(NamedTuple):
         """Return the first entry of `exec` that matches a command and its arguments, if any."""
         line = " ".join(command)
         return next((answer for answer in self.exec if fnmatchcase(line, answer.command)), None)
+
+
+def format_call(method: str, match: Mapping[str, str]) -> str:
+    """Return the call of a handle's method that has selected containers, as in `set_behavior(image="etl:*", ...)`."""
+    selectors = [f'{key}="{match[field]}", ' for key, field in MATCH_ARGUMENTS.items() if field in match]
+    return f"{method}({''.join(selectors)}...)"
 
 
 def matches_container(match: Mapping[str, str], pod: JsonObject, container: JsonObject) -> bool:

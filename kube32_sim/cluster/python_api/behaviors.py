@@ -15,7 +15,6 @@ from kube32_sim.apis.sim import API_VERSION
 from kube32_sim.apis.sim.container_behaviors import (
     GENERATED_NAME,
     MATCH_ARGUMENTS,
-    ContainerBehavior,
     matches_container,
 )
 
@@ -163,9 +162,9 @@ def choose_name(existing: Iterable[str]) -> str:
     return f"behavior-{min(numbers, default=1_000_000) - 1:06}"
 
 
-def suggest_image_pattern(behavior: ContainerBehavior, images: Sequence[str]) -> str | None:
-    """Return the remedy if a behavior's pattern only lacks an image's registry or tag, as `etl` does for `etl:1`."""
-    pattern = behavior.match.get("image") or "*"
+def suggest_image_pattern(match: Mapping[str, str], images: Sequence[str]) -> str | None:
+    """Return the remedy if the pattern in `match` only lacks an image's registry or tag, as `etl` does for `etl:1`."""
+    pattern = match.get("image") or "*"
     name = _strip_tag(pattern).rpartition("/")[2]
     similar = [image for image in images if _strip_tag(image).rpartition("/")[2] == name and _fits_tag(image, pattern)]
     if not similar or any(fnmatchcase(image, pattern) for image in images):
@@ -175,10 +174,10 @@ def suggest_image_pattern(behavior: ContainerBehavior, images: Sequence[str]) ->
     return f'a pattern must match the whole image, so for {image} use image="{remedy}"'
 
 
-def suggest_selector(behavior: ContainerBehavior, containers: Sequence[tuple[JsonObject, JsonObject]]) -> str:
-    """Return a clause with the value that would make a behavior match one of the (pod, container) pairs, or ""."""
-    for field, pattern in behavior.match.items():
-        others = {key: value for key, value in behavior.match.items() if key != field}
+def suggest_selector(match: Mapping[str, str], containers: Sequence[tuple[JsonObject, JsonObject]]) -> str:
+    """Return a clause with the value that would make `match` select one of the (pod, container) pairs, or ""."""
+    for field, pattern in match.items():
+        others = {key: value for key, value in match.items() if key != field}
         near = [(pod, spec) for pod, spec in containers if matches_container(others, pod, spec)]
         if near and field == "namespace":
             pod, _ = near[0]

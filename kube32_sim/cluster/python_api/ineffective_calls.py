@@ -1,14 +1,14 @@
-"""Find the calls of a test that prove nothing: questions about unknown names, and behaviors that were never used.
+"""Find the calls of a test that prove nothing: questions about unknown names, and unused behaviors and rules.
 
 The calls are judged when the test ends, because it may ask about an object before it creates it.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from itertools import islice
-from typing import NamedTuple
+from typing import TYPE_CHECKING, Literal, NamedTuple
 
 from kube32_sim.apimachinery.group_resources import (
     CONTAINER_BEHAVIORS,
@@ -20,11 +20,14 @@ from kube32_sim.apimachinery.group_resources import (
     SERVICES,
 )
 from kube32_sim.apimachinery.util.terminal import format_noun_and_names, suggest
-from kube32_sim.apis.sim.container_behaviors import ContainerBehavior
+from kube32_sim.apis.sim.container_behaviors import ContainerBehavior, format_call, matches_container
 from kube32_sim.client.references import DEFAULT_NAMESPACE, Reference
 from kube32_sim.cluster.engine import Engine
 from kube32_sim.cluster.python_api.behaviors import suggest_image_pattern, suggest_selector
 from kube32_sim.kubelet.runtime.interface import iter_containers
+
+if TYPE_CHECKING:
+    from kube32_sim.kubelet.runtime.local.rules import LocalRule
 
 MAX_QUESTIONS = 10_000  # Without pytest, nothing ever collects them.
 MAX_WARNINGS = 20  # about the questions of one test, because each searches all names for a similar one
@@ -41,7 +44,8 @@ class IneffectiveCalls:
     """The calls of the current test that may turn out to prove nothing.
 
     Attributes:
-        is_in_test_function: Returns whether the test itself is running. A fixture's behaviors may stay unused.
+        is_in_test_function: Returns whether the test itself is running. A fixture's behaviors and rules may stay
+            unused.
     """
 
     def __init__(self, engine: Engine) -> None:
@@ -49,10 +53,11 @@ class IneffectiveCalls:
         self._engine = engine
         self._questions: dict[str, _Question] = {}  # by the text of the call
         self._behaviors: dict[str, ContainerBehavior] = {}  # by name
+        self._rules: list[LocalRule] = []
 
     @property
     def has_calls(self) -> bool:
-        return bool(self._questions or self._behaviors)
+        return bool(self._questions or self._behaviors or self._rules)
 
     def note_empty_answer(
         self, method: str, *args: str, namespace: str | None, target: Reference | None = None
@@ -88,10 +93,19 @@ class IneffectiveCalls:
         followed = [each for each in (behavior, *earlier) if each.applies_while_running]
         return any(each.matches(pod, spec) for each in followed for pod, spec in selected)
 
+    def track_rule(self, rule: LocalRule) -> None:
+        """Expect a new rule to apply to a container before the test ends. It replaces those with the same match."""
+        self._rules = [each for each in self._rules if each.match != rule.match]
+        # A helper that installs an operator may be called again, and then repeats the rule that the operator follows.
+        attempts = (attempt for pod in self._engine.runtime.pods.values() for attempt in pod.record.attempts.values())
+        if self.is_in_test_function() and not any(attempt.local_rule == rule for attempt in attempts):
+            self._rules.append(rule)
+
     def pop_warnings(self) -> list[str]:
         """Describe the calls that have proved nothing, and forget all calls. The cluster may have stopped."""
         questions, self._questions = self._questions, {}
         behaviors, self._behaviors = self._behaviors, {}
+        rules, self._rules = self._rules, []
         unknown = (
             f"{call} proves nothing: {problem}"
             for call, question in questions.items()
@@ -100,7 +114,11 @@ class IneffectiveCalls:
         warnings = list(islice(unknown, MAX_WARNINGS))
         unused = [behavior for name, behavior in behaviors.items() if name in self._engine.runtime.behaviors.unused]
         if unused and not self._has_kubelet_process():
-            warnings += [f"{each.display_name} affected no container: {self._explain_unused(each)}" for each in unused]
+            warnings += [self._describe_unused(each.display_name, each.match, "behavior") for each in unused]
+        programs = self._engine.runtime.local_programs
+        for rule in rules:
+            if programs is not None and rule in programs.unused_rules:
+                warnings.append(self._describe_unused(format_call("run_locally", rule.match), rule.match, "rule"))
         return warnings
 
     def _describe_unknown_name(self, question: _Question) -> str | None:
@@ -140,14 +158,15 @@ class IneffectiveCalls:
         requests = self._engine.log_requests().list_requests()
         return any((each.group, each.resource) == CONTAINER_BEHAVIORS and each.verb == "watch" for each in requests)
 
-    def _explain_unused(self, behavior: ContainerBehavior) -> str:
+    def _describe_unused(self, subject: str, match: Mapping[str, str], noun: Literal["behavior", "rule"]) -> str:
+        problem = f"{subject} affected no container"
         pods = [stored.get_object() for stored in self._engine.store.list(PODS)]
         containers = [(pod, spec) for pod in pods for spec, _ in iter_containers(pod)]
-        if any(behavior.matches(pod, spec) for pod, spec in containers):
-            return "those that it matches had already started, never started, or followed another behavior"
-        if remedy := suggest_image_pattern(behavior, [spec.get("image", "") for _, spec in containers]):
-            return remedy
-        return f"none that it matches started after the call{suggest_selector(behavior, containers)}"
+        if any(matches_container(match, pod, spec) for pod, spec in containers):
+            return f"{problem}: those that it matches had already started, never started, or followed another {noun}"
+        if remedy := suggest_image_pattern(match, [spec.get("image", "") for _, spec in containers]):
+            return f"{problem}: {remedy}"
+        return f"{problem}: none that it matches started after the call{suggest_selector(match, containers)}"
 
 
 def _is_recorded(target: Reference) -> bool:

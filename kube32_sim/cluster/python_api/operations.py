@@ -635,7 +635,7 @@ class ClusterOperations:
         """Run matching containers as processes on the host, as in `run_locally(image="op:*", command=["./op"])`.
 
         Call this before you create the pods, because it does not affect running containers. If several calls match a
-        container, the latest one wins.
+        container, the latest one wins. A test gets a warning if its own call applies to no container.
 
         The processes are not sandboxed: anyone who can create a matching pod can run programs as you. The cluster must
         therefore require authentication, which you can enable with `tls_self_signed=True`.
@@ -672,6 +672,7 @@ class ClusterOperations:
             raise UsageValueError(str(error)) from None
         await self._wait_until_idle()
         await self.engine.add_local_rules([rule])
+        self.ineffective_calls.track_rule(rule)
 
     async def on_exec(self, function: ExecFunction) -> ExecFunction:
         """Register a function that answers `exec` requests. It is returned unchanged, so this works as a decorator.

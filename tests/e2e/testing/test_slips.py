@@ -139,7 +139,7 @@ TABLE = {
     ),
     "run_locally": Row(
         Slip('"etl:*"', BY_KEYWORD),
-        "The program does not run, so the wait for its work fails, and names the unused rule.",
+        "The rule stays unused. That needs a cluster with authentication, so `OTHER_SLIPS` has this case.",
         "The rule stays unused, as with a misspelled name.",
         unawaited('image="etl:*"'),
     ),
@@ -185,6 +185,7 @@ OTHER_SLIPS = {
     'kube32.set_behavior(exit_code=1); kube32.advance("1m")': "had already started",
     'kube32.set_behavior(pull_error="no"); kube32.advance("1m")': "had already started",
     'kube32.set_behavior(exit_code=1); kube32.set_behavior(log="a"); run(kube32, "a")': "followed another behavior",
+    'kube32_factory(tls_self_signed=True).run_locally(image="op")': 'run_locally(image="op", ...) affected no',
 }
 
 CORRECT_TESTS = [

@@ -58,7 +58,8 @@ class LocalPrograms:
     Attributes:
         namespace_obstacle: Why programs cannot have namespaces on this system, or "".
         access: The server's address and CA, without credentials.
-        unused_rules: The rules that have applied to no container so far.
+        unused_rules: The rules that have applied to no container so far, whether or not it could start.
+        template: The local programs of the cluster that this one is a copy of.
     """
 
     def __init__(
@@ -80,6 +81,7 @@ class LocalPrograms:
         self._record_event = record_event
         self._bindings = RuleBindings(clock, store)
         self.unused_rules: list[LocalRule] = []
+        self.template: LocalPrograms | None = None
         self._running: dict[LocalProgram, None] = {}
         self._killed: set[asyncio.Task[None]] = set()
         self._workspace: Workspace | None = None
@@ -111,8 +113,13 @@ class LocalPrograms:
     def find_rule(self, pod: JsonObject, container: JsonObject) -> LocalRule | None:
         return self._bindings.find_rule(pod, container)
 
+    def _mark_used(self, rule: LocalRule | None) -> None:
+        self.unused_rules = [each for each in self.unused_rules if each != rule]
+        if self.template is not None:  # A test may add a rule to a cluster, and create its pods only in a copy.
+            self.template._mark_used(rule)
+
     def create_program(self, owner: PodHandle, record: AttemptRecord, listener: ProgramListener) -> LocalProgram:
-        self.unused_rules = [rule for rule in self.unused_rules if rule != record.local_rule]
+        self._mark_used(record.local_rule)
         self._local_pods.add(f"{owner.pod['metadata']['namespace']}/{get_name(owner.pod)}")
         self._schedule_service_update()
         return LocalProgram(self, owner, record, listener)
@@ -265,6 +272,10 @@ class LocalPrograms:
     def _on_pod_event(self, event: Event) -> None:
         self._bindings.handle_pod_event(event)
         key = event.stored.key
+        if event.type == "ADDED" and self.unused_rules:  # A test may expect that the pod's containers cannot start.
+            pod = event.stored.get_object()
+            for spec, _ in iter_containers(pod):
+                self._mark_used(self.find_rule(pod, spec))
         # As in a real cluster, a Service's name resolves before its pods have started, so that clients can retry.
         if event.type == "ADDED" and self._list_server_rules(event.stored.get_object()):
             self._local_pods.add(key)
