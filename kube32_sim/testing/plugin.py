@@ -198,7 +198,7 @@ def _warn_about_ignored_parameters(item: pytest.Item) -> None:
         return
     for name, value in item.callspec.params.items():
         # pytest has no public way to find a fixture's definitions. The last one is the closest to the test.
-        definitions = item._fixtureinfo.name2fixturedefs.get(name)
+        definitions = item._fixtureinfo.name2fixturedefs.get(name, ())
         is_ours = bool(definitions) and definitions[-1].func.__module__ == __name__
         if is_ours and value is not None:  # None asks for nothing, and may only carry the marks of a `pytest.param`.
             add_warning(item.config, _IGNORED_PARAMETER.format(name=name))
@@ -335,7 +335,7 @@ def _issue_warning(item: pytest.Item, text: str, *, path: str | None = None) -> 
 def _read_marker_options(request: pytest.FixtureRequest) -> list[Mapping[str, Any]]:
     """Return the options of a test's markers, beginning with the closest."""
     request.node.stash[_HAS_USED_MARKERS] = True
-    markers = []
+    markers: list[pytest.Mark] = []
     for node, marker in request.node.iter_markers_with_node(NAME):
         # Most versions of pytest list a base class's markers first, so put all of the class's in order here. A marker
         # that is then listed twice changes nothing, and one that a hook has added keeps its place.
@@ -360,7 +360,7 @@ def _list_class_markers(test_class: type) -> list[pytest.Mark]:
 def _select_markers(pytestmark: Any) -> list[pytest.Mark]:
     """Return our markers in a `pytestmark` attribute, which holds a mark, a decorator or a list of them."""
     entries = pytestmark if isinstance(pytestmark, list) else [pytestmark]
-    return [getattr(entry, "mark", entry) for entry in entries if entry.name == NAME]
+    return [each.mark if isinstance(each, pytest.MarkDecorator) else each for each in entries if each.name == NAME]
 
 
 def _refuse_under_pyfakefs() -> None:
