@@ -7,13 +7,18 @@ pool's work items and threads, and the hook with which Python waits for those th
 from __future__ import annotations
 
 import threading
+from collections.abc import Iterable
+from concurrent.futures import Future
 from concurrent.futures import thread as pools
+from contextlib import suppress
+from contextvars import ContextVar
 from typing import Any
 
 from kube32_sim.testing.shared_clock.stdlib import Original, patch_method
-from kube32_sim.testing.shared_clock.threads import ThreadTable, TrackedThread
+from kube32_sim.testing.shared_clock.threads import ProgramStopped, ThreadTable, TrackedThread
 
 _POOL_THREADS = vars(pools)["_threads_queues"]
+_is_cancelling = ContextVar("is_cancelling", default=False)
 
 
 def is_pool_worker(tracked: TrackedThread) -> bool:
@@ -27,6 +32,16 @@ def remove_from_pool(tracked: TrackedThread) -> None:
             pool._threads = pool._threads - {tracked.thread}  # `shutdown` may be iterating over the old set.
 
 
+def cancel_jobs(jobs: Iterable[Future[Any]]) -> None:
+    """Cancel jobs that have not started. Their callbacks run in the calling thread, and cannot submit new ones."""
+    token = _is_cancelling.set(True)
+    try:
+        for job in jobs:
+            job.cancel()
+    finally:
+        _is_cancelling.reset(token)
+
+
 def track_jobs(table: ThreadTable) -> None:
     """Record who submits each job, for the rest of the process."""
     patch_method(table, vars(pools)["_WorkItem"], "__init__", _create_job)
@@ -35,13 +50,15 @@ def track_jobs(table: ThreadTable) -> None:
     def abandon_jobs() -> None:
         """Keep Python from waiting for a program's job that could not be stopped, or that a spared thread submitted."""
         for tracked in table.read_waits():
-            if tracked.program and tracked.is_in_job:
-                _POOL_THREADS.pop(tracked.thread, None)
+            if tracked.program and is_pool_worker(tracked):
+                vars(tracked.thread)["join"] = lambda timeout=None: None
 
     vars(threading)["_register_atexit"](abandon_jobs)  # Python calls this before the older hook of the pools.
 
 
 def _create_job(submitter: TrackedThread, original: Original, job: Any, *args: Any, **named: Any) -> None:
+    if _is_cancelling.get():
+        raise RuntimeError("cannot schedule new futures, because the program has been stopped")
     original(job, *args, **named)
     if program := submitter.program:
         job.kube32_program = program
@@ -54,6 +71,8 @@ def _run_job(worker: TrackedThread, original: Original, job: Any, *args: Any) ->
     worker.program = getattr(job, "kube32_program", None)
     worker.is_in_job = True
     try:
-        original(job, *args)
+        # A callback that reads the result of a stopped job raises this again, which would end the pool's thread.
+        with suppress(ProgramStopped):
+            original(job, *args)
     finally:
         worker.is_in_job = False

@@ -10,7 +10,6 @@ from __future__ import annotations
 import queue
 from collections.abc import Iterable
 from inspect import currentframe
-from types import CodeType
 
 from kube32_sim.testing.shared_clock.failures import HIDDEN_FILES
 from kube32_sim.testing.shared_clock.threads import Place, ThreadTable, TrackedThread, Wait
@@ -18,32 +17,43 @@ from kube32_sim.testing.shared_clock.threads import Place, ThreadTable, TrackedT
 __tracebackhide__ = True
 
 _WAIT_FILES = (queue.__file__, *HIDDEN_FILES)
+_WORK_METHODS = {"Queue.get", "SimpleQueue.get", "Event.wait"}
 
 
-class WorkWait(Wait):
-    """A wait on a `SimpleQueue` or a `Condition`. Creating it suspends the spared threads that it replaces."""
+class _WorkWait(Wait):
+    """A wait of a program's thread on a `SimpleQueue` or a `Condition`."""
 
-    def __init__(self, thread: TrackedThread, source: object, timeout: float | None) -> None:
+    def __init__(self, thread: TrackedThread, source: object) -> None:
         super().__init__()
         self._thread = thread
         self._source = source
-        if thread.program and timeout is None:
-            self.place = Place(source, _find_waiting_function())
-            _replace_spared_threads(thread, self.place)
 
     def release(self) -> None:
         """End the wait, or raise RuntimeError, after which `Condition.notify` drops this waiter and wakes the next."""
-        if _is_barred(self._thread, self._source):
+        if _is_suspended_on(self._thread, self._source):
             raise RuntimeError("the thread has been suspended")
         super().release()
 
 
-def _find_waiting_function() -> CodeType | None:
-    """Return the function that has called a method such as `Queue.get` or `Event.wait`."""
+def begin_wait(thread: TrackedThread, source: object, timeout: float | None) -> Wait:
+    """Return a wait on a `SimpleQueue` or a `Condition`, and suspend the spared threads that wait in the same place."""
+    if thread.program is None:
+        return Wait()
+    wait = _WorkWait(thread, source)
+    if timeout is None and (place := _find_place(source)):
+        wait.place = place
+        _replace_spared_threads(thread, place)
+    return wait
+
+
+def _find_place(source: object) -> Place | None:
+    """Return where the caller waits, or None for another condition, on which threads may expect different things."""
+    methods = set()
     frame = currentframe()
     while frame and frame.f_code.co_filename.startswith(_WAIT_FILES):
+        methods.add(frame.f_code.co_qualname)
         frame = frame.f_back
-    return frame.f_code if frame else None
+    return Place(source, frame.f_code if frame else None) if methods & _WORK_METHODS else None
 
 
 def note_spared_threads(table: ThreadTable, threads: Iterable[TrackedThread]) -> None:
@@ -64,10 +74,11 @@ def _replace_spared_threads(successor: TrackedThread, place: Place) -> None:
             old.suspend()
 
 
-def _is_barred(tracked: TrackedThread, source: object) -> bool:
+def _is_suspended_on(tracked: TrackedThread, source: object) -> bool:
     """Return whether a program's thread may take nothing more from a queue or a condition.
 
-    A spared thread may need other waits in order to finish an item that it took before it was replaced.
+    One that has resisted the stop takes nothing from any. One that was spared and then replaced loses only its own
+    place, because it may need other waits in order to finish an item that it has already taken.
     """
     if tracked.program is None or not tracked.is_suspended:
         return False
@@ -76,5 +87,5 @@ def _is_barred(tracked: TrackedThread, source: object) -> bool:
 
 def block_if_replaced(tracked: TrackedThread, source: object) -> None:
     """Never return if a later program's thread has taken the caller's place on a queue or a condition."""
-    if _is_barred(tracked, source):
+    if _is_suspended_on(tracked, source):
         tracked.wait_forever()

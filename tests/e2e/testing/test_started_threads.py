@@ -24,7 +24,7 @@ def test_pytest_exits_after_jobs_that_wait_for_ever(shared: Suite) -> None:
         import asyncio, queue, threading
         from concurrent.futures import ThreadPoolExecutor
 
-        pool = ThreadPoolExecutor(2)
+        pool, own_pool = ThreadPoolExecutor(2), ThreadPoolExecutor(1)
         work = queue.Queue()
 
         def test_to_thread(kube32):
@@ -40,9 +40,13 @@ def test_pytest_exits_after_jobs_that_wait_for_ever(shared: Suite) -> None:
             kube32.start(threading.Thread(target=lambda: go.wait() and pool.submit(work.get)).start).stop()
             go.set()
             kube32.advance(1)
+
+        def test_thread_that_the_test_has_started(kube32):
+            own_pool.submit(int).result()
+            kube32.start(own_pool.submit, work.get)
         """
     )
-    shared.run(timeout=TIME_LIMIT).assert_outcomes(passed=3, warnings=0)
+    shared.run(timeout=TIME_LIMIT).assert_outcomes(passed=4, warnings=0)
 
 
 def test_job_of_a_module_level_pool_does_not_let_the_next_test_pass(shared: Suite) -> None:
@@ -151,6 +155,42 @@ def test_exception_of_a_thread_that_was_left_behind_is_a_warning(shared: Suite) 
             "*KeyError: 'phase'",
         ]
     )
+
+
+def test_correct_worker_that_a_fixture_dismisses_late_gets_no_warning(shared: Suite) -> None:
+    shared.write(
+        test_it="""
+        import threading, pytest
+        from urllib.request import urlopen
+
+        @pytest.fixture
+        def own_event():
+            yield (event := threading.Event())
+            event.set()
+
+        @pytest.fixture(scope="class")
+        def class_event():
+            yield (event := threading.Event())
+            event.set()
+
+        def main(event, url):
+            threading.Thread(target=lambda: event.wait() and urlopen(url), daemon=True).start()
+
+        @pytest.mark.parametrize("number", [1, 2, 3])
+        def test_function_scope(own_event, kube32, number):
+            kube32.start(main, own_event, kube32.url)
+
+        class TestClassScope:
+            @pytest.mark.parametrize("number", [1, 2, 3])
+            def test_it(self, class_event, kube32, number):
+                if number == 1:
+                    kube32.start(main, class_event, kube32.url)
+
+        def test_later(kube32):
+            kube32.advance(1)
+        """
+    )
+    shared.run(timeout=TIME_LIMIT).assert_outcomes(passed=7, warnings=0)
 
 
 @pytest.mark.slow

@@ -5,7 +5,7 @@ import queue
 import threading
 import time
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
 
 import pytest
@@ -77,6 +77,22 @@ def test_pool_replaces_the_thread_of_a_job_that_swallows_everything(kube32: Kube
     kube32.advance(1)
     work.put("item")
     assert job.result(1000) == "item"
+
+
+def test_callback_that_reads_the_result_keeps_the_pools_thread(kube32: Kube32, pool: ThreadPoolExecutor) -> None:
+    kube32.start(lambda: pool.submit(time.sleep, 600).add_done_callback(Future.result)).stop()
+    assert pool.submit(str, "free").result(1000) == "free"
+
+
+def test_jobs_that_their_callbacks_submit_again_end(kube32: Kube32, pool: ThreadPoolExecutor) -> None:
+    polls = []
+
+    def submit(_: object = None) -> None:
+        pool.submit(lambda: time.sleep(600) or polls.append(1)).add_done_callback(submit)
+
+    kube32.start(lambda: submit() or submit()).stop()
+    kube32.advance("1h")
+    assert polls == []
 
 
 def test_stop_spares_the_job_of_another_program(kube32: Kube32) -> None:

@@ -186,6 +186,24 @@ def test_correct_helper_is_not_replaced_by_another_function_on_its_event(kube32:
     assert woken == {"helper", "worker"}
 
 
+def test_correct_helper_is_not_replaced_on_a_plain_condition(kube32: Kube32) -> None:
+    condition = threading.Condition()
+    messages, taken = set(), set()
+
+    def take(message: str) -> None:
+        with condition:
+            condition.wait_for(lambda: message in messages)
+        taken.add(message)
+
+    kube32.start(run_workers, take, "request").stop()
+    kube32.start(take, "reply")
+    with condition:
+        messages.update(["request", "reply"])
+        condition.notify_all()
+    kube32.advance(1)
+    assert taken == {"request", "reply"}
+
+
 @pytest.fixture
 def dismissed_workers(queue_class) -> Iterator[SimpleNamespace]:
     """Send each worker a sentinel at the end. A test that lists this before `kube32` has closed its cluster by then."""
