@@ -160,8 +160,12 @@ class NodeBuilder(ABC):
             stale = (name for name in before.get(field) or () if name in _OPTIONAL_RESOURCES)
             status[field] = dict.fromkeys(stale) | status[field]
         status["nodeInfo"] = dict.fromkeys(before.get("nodeInfo") or ()) | status["nodeInfo"]
+        # If the kind of node is the same, a client has added the foreign entries, and they stay. The exception is an
+        # Unknown condition, which the node controller adds while the kubelet is silent.
+        is_other_kind = (before.get("nodeInfo") or {}).get("osImage") != status["nodeInfo"]["osImage"]
         for field in ("conditions", "addresses"):
-            present = {item.get("type") for item in before.get(field) or ()}
+            entries = before.get(field) or ()
+            present = {item.get("type") for item in entries if is_other_kind or item.get("status") == "Unknown"}
             status[field] += [{"type": kind, "$patch": "delete"} for kind in self.foreign_entries if kind in present]
         return status
 
