@@ -23,6 +23,10 @@ from kube32_sim.apiserver.registry.write import KindHook, Write
 from kube32_sim.storage.interface import Store
 
 _CONTROLLERS = {DEPLOYMENTS: "deployment", DAEMONSETS: "daemonset", JOBS: "job"}
+# The conditions that a simulated kubelet overwrites.
+_BOARD_CONDITIONS = ("Ready", "MemoryPressure")
+_LINUX_CONDITIONS = (*_BOARD_CONDITIONS, "DiskPressure", "PIDPressure")
+_FAULTS_BY_CONDITION = {"Ready": "stopped", "MemoryPressure": "memory-pressure", "DiskPressure": "disk-pressure"}
 _ROLLOUT_COUNTS = ("replicas", "updatedReplicas", "availableReplicas")
 _DEPLOYMENT_COUNTS = (*_ROLLOUT_COUNTS, "readyReplicas", "unavailableReplicas", "observedGeneration")
 _DAEMONSET_COUNTS = (
@@ -81,17 +85,22 @@ class FakedStatusHook(KindHook):
             write.warnings.append(warning)
 
     def _check_node(self, old: JsonObject, new: JsonObject) -> str | None:
-        changed = _list_changed_conditions(old, new) if has_simulated_kubelet(new) else []
-        # The own kubelet of a node from a snapshot may report its memory just before it takes the node back.
-        kinds = ("Ready",) if TAKEN_OVER in get_annotations(new) else ("Ready", "MemoryPressure")
+        # The own kubelet of a node from a snapshot may report any status just before it takes the node back.
+        if not has_simulated_kubelet(new) or TAKEN_OVER in get_annotations(new):
+            return None
+        changed = _list_changed_conditions(old, new)
+        is_board = reports_free_resources(old)
+        kinds = _BOARD_CONDITIONS if is_board else _LINUX_CONDITIONS
         kind = next((kind for kind in kinds if kind in changed), None)
         if kind is None or not self._is_reporting(old) or get_node_fault(new).silences_node:
             return None
         name = get_name(new)
         problem = f"the simulated kubelet of node {name} will overwrite the condition {kind} with its next report"
-        if kind == "MemoryPressure" and reports_free_resources(new):
+        if kind == "MemoryPressure" and is_board:
             return f"{problem}; use up the board's memory with pods, or give a Linux node the fault memory-pressure"
-        fault = "stopped" if kind == "Ready" else "memory-pressure"
+        fault = _FAULTS_BY_CONDITION.get(kind)
+        if fault is None:
+            return problem
         return (
             f'{problem}; instead, call fault("{name}", "{fault}") or run `{get_sim_command()} faults node {name} '
             f"{fault}`, and wait until the condition changes"

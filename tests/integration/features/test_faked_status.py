@@ -19,9 +19,9 @@ from tests.support.servers import CLONE
 
 PROFILES = ("kube32", "kubernetes")
 BOARD = "esp32-node-02"
-UNREADY = yaml.safe_load(
-    (CLONE / "tests/conformance/field_cases/manifests/176-node-made-unready-by-hand.yaml").read_text(encoding="utf-8")
-)
+FIELD_CASES = CLONE / "tests/conformance/field_cases/manifests"
+UNREADY = yaml.safe_load((FIELD_CASES / "176-node-made-unready-by-hand.yaml").read_text(encoding="utf-8"))
+FULL_DISK = yaml.safe_load((FIELD_CASES / "180-disk-pressure-faked-by-hand.yaml").read_text(encoding="utf-8"))
 
 
 def condition(kind: str, status: str, **fields: str) -> dict[str, Any]:
@@ -76,6 +76,31 @@ def test_node_gets_a_warning_if_its_status_is_overwritten(
         warnings, has_lasted = fake(cluster, f"node/{cluster.list('nodes')[1]['metadata']['name']}", status)
     assert len(warnings) == is_overwritten
     assert has_lasted != is_overwritten
+
+
+@pytest.mark.kube32(clock="virtual", profile="kubernetes")
+def test_client_that_fakes_disk_pressure_is_told_the_fault(kube32: Kube32, api: client.ApiClient) -> None:
+    client.CoreV1Api(api).patch_node_status("linux-1", FULL_DISK)
+    (warning,) = kube32.requests()[0].warnings
+    assert 'DiskPressure with its next report; instead, call fault("linux-1", "disk-pressure")' in warning
+    pop_warnings(kube32)
+
+
+@pytest.mark.kube32(clock="virtual", profile="kubernetes")
+@pytest.mark.parametrize(
+    ("kind", "ending"), [("DiskPressure", "until the condition changes"), ("PIDPressure", "with its next report")]
+)
+def test_pressure_on_a_linux_node_gets_a_warning(kube32: Kube32, kind: str, ending: str) -> None:
+    (warning,), has_lasted = fake(kube32, "node/linux-1", condition(kind, "True"))
+    assert f"will overwrite the condition {kind}" in warning
+    assert warning.endswith(ending)
+    assert not has_lasted
+
+
+@pytest.mark.kube32(clock="virtual")
+@pytest.mark.parametrize("kind", ["DiskPressure", "PIDPressure"])
+def test_pressure_that_a_board_does_not_report_lasts_without_a_warning(kube32: Kube32, kind: str) -> None:
+    assert fake(kube32, f"node/{BOARD}", condition(kind, "True")) == ([], True)
 
 
 STUCK = condition("Progressing", "False", reason="ProgressDeadlineExceeded")
@@ -210,12 +235,20 @@ def test_without_a_node_controller_only_a_local_kubelet_is_known_to_report(kube3
 
 
 @pytest.mark.kube32(clock="virtual")
-def test_kubelet_of_a_node_from_a_snapshot_may_report_memory_pressure(kube32: Kube32) -> None:
-    annotations = {"sim.kube32.io/runs-as": "esp32", "sim.kube32.io/taken-over": "running"}
-    kube32.create(objects.with_metadata(objects.manifest("Node", "desk"), annotations=annotations))
+@pytest.mark.parametrize(
+    ("board", "kind", "status"),
+    [("esp32", "Ready", "False"), ("esp32", "MemoryPressure", "True"), ("linux", "DiskPressure", "True")],
+)
+def test_only_a_node_that_its_kubelet_may_take_back_gets_no_warning(
+    kube32: Kube32, board: str, kind: str, status: str
+) -> None:
+    simulated = {"sim.kube32.io/runs-as": board}
+    imported = {**simulated, "sim.kube32.io/taken-over": "running"}
+    kube32.create(objects.with_metadata(objects.manifest("Node", "simulated"), annotations=simulated))
+    kube32.create(objects.with_metadata(objects.manifest("Node", "imported"), annotations=imported))
     kube32.advance("1s")
-    assert fake(kube32, "node/desk", condition("MemoryPressure", "True"))[0] == []
-    assert len(fake(kube32, "node/desk", condition("Ready", "False"))[0]) == 1
+    assert fake(kube32, "node/imported", condition(kind, status))[0] == []
+    assert len(fake(kube32, "node/simulated", condition(kind, status))[0]) == 1
 
 
 @pytest.mark.parametrize(
