@@ -75,6 +75,7 @@ class Guard:
         self._refusals: list[str] = []
         self.record_refusal: Callable[[str], None] = self._add_refusal
         self._exported: dict[str, str] = {}  # `os.environ` does not show a direct call of `os.putenv`.
+        self._connected_ports: set[int] = set()  # This process has been allowed to connect to these ports.
         self._patched: set[tuple[Any, str]] = set()
 
     def install(self) -> None:
@@ -177,6 +178,7 @@ class Guard:
             if isinstance(address, tuple):
                 self._check(*address[:2])
                 self._check_deadlock(connection, address)
+                self._connected_ports.update(address[1:2])
         except IsolationError:
             connection.close()  # Callers close it only after an OSError.
             raise
@@ -185,13 +187,25 @@ class Guard:
         peer = None
         with suppress(OSError):  # If the socket is not connected, the original method reports that.
             peer = connection.getpeername()
-        if isinstance(peer, tuple):
+        if isinstance(peer, tuple) and not self._is_reply_to_listed_port(connection, peer):
             # The name of a load balancer may resolve to other addresses than when the connection was opened.
             self._check(getattr(connection, "server_hostname", None), peer[1], reads_files=False)
             self._check(*peer[:2], reads_files=False)
             self._check_deadlock(connection, peer)
         if isinstance(data, bytes) and (request := _PROXY_REQUEST.match(data)):
             self._check(*parse_address(request[1].decode()) or ())
+
+    def _is_reply_to_listed_port(self, connection: Socket, peer: tuple[Any, ...]) -> bool:
+        """Return whether a server of this process has accepted a connection from the address of a user's cluster.
+
+        The system may give a client the port of a local cluster that has stopped.
+        """
+        # A client can have a bound port too: its own choice, or that of a server which has closed.
+        if peer[1] in self._connected_ports:
+            return False
+        # This search comes first, because it also finds the ports that were bound before isolation began.
+        is_listed = self._clusters.find_by_address(*peer[:2]) is not None
+        return is_listed and self._clusters.has_bound(*connection.getsockname()[:2])
 
     def _check_deadlock(self, connection: Socket, address: tuple[Any, ...]) -> None:
         """Raise an error if the cluster's thread would wait for itself. The server's own sockets never block."""

@@ -7,6 +7,7 @@ import json
 import os
 import runpy
 import socket
+import ssl
 import subprocess
 import sys
 import tempfile
@@ -158,6 +159,55 @@ def test_own_server_from_before_isolation_is_allowed(guard: Guard) -> None:
     with socket.create_server(("127.0.0.1", 0)) as listener:
         protect(guard, f"https://127.0.0.1:{listener.getsockname()[1]}")
         socket.create_connection(listener.getsockname()).close()
+
+
+@pytest.mark.parametrize("bound", ["127.0.0.1", ""])
+def test_own_server_may_answer_a_client_on_a_listed_port_after_it_stops_listening(guard: Guard, bound: str) -> None:
+    guard.install()
+    with socket.create_server((bound, 0)) as listener:
+        client = socket.create_connection(("127.0.0.1", listener.getsockname()[1]))
+        accepted, (_, client_port) = listener.accept()
+    protect(guard, f"https://localhost:{client_port}")
+    with client, accepted:
+        accepted.sendall(b"reply")
+        assert client.recv(5) == b"reply"
+
+
+def test_own_server_from_before_isolation_may_answer_a_client_on_a_listed_port(guard: Guard) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as listener, socket.create_connection(listener.getsockname()) as client:
+        accepted, (_, client_port) = listener.accept()
+        protect(guard, f"https://127.0.0.1:{client_port}")
+        with accepted:
+            accepted.sendall(b"reply")
+        assert client.recv(5) == b"reply"
+
+
+@pytest.mark.parametrize("uses_tls", [False, True])
+def test_cluster_answers_a_client_on_a_listed_port_which_stays_refused(
+    guard: Guard, monkeypatch: pytest.MonkeyPatch, uses_tls: bool
+) -> None:
+    monkeypatch.setattr(uvloop, "new_event_loop", asyncio.SelectorEventLoop)  # uvloop's replies bypass the guard.
+    guard.install()
+    with Cluster(nodes=0, tls_self_signed=uses_tls) as kube32:
+        client = socket.create_connection(("127.0.0.1", kube32.port), timeout=30)
+        listed = client.getsockname()
+        protect(guard, f"https://127.0.0.1:{listed[1]}")
+        if uses_tls:
+            client = ssl._create_unverified_context().wrap_socket(client)
+        with client:
+            client.sendall(b"GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n")
+            assert client.recv(8) == b"HTTP/1.1"
+    assert guard.pop_refusals() == ""
+    with pytest.raises(IsolationError):
+        socket.create_connection(listed)
+
+
+def test_earlier_connection_from_a_bound_port_is_not_taken_for_a_reply(guard: Guard, port: int) -> None:
+    guard.install()
+    with socket.create_connection(("127.0.0.1", port), source_address=("127.0.0.1", 0)) as earlier:
+        protect(guard, f"https://127.0.0.1:{port}")
+        with pytest.raises(IsolationError):
+            earlier.sendall(b"request")
 
 
 def test_port_that_was_bound_stays_allowed(guard: Guard) -> None:
