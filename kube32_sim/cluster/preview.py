@@ -61,7 +61,7 @@ class PreviewControlPlane:
         self._profile = resolve_profile(self._options)
         clock = VirtualClock(spec.start_time)
         table = build_builtin_table()
-        store = MemoryStore(table, clock, decode_cache=DecodeCache(MAX_DECODED_OBJECTS))
+        store = self.store = MemoryStore(table, clock, decode_cache=DecodeCache(MAX_DECODED_OBJECTS))
         self._key = SigningKey()
         deps = ClusterDependencies(
             clock=clock,

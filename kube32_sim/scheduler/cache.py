@@ -271,6 +271,24 @@ class SchedulerCache:
             self._undo = outer
             self.position = position
 
+    @contextmanager
+    def checkpoint(self) -> Iterator[None]:
+        """Restore the current records after a block, which may await, but must put back the stored pods and nodes.
+
+        The objects are not enough, because a record also depends on earlier events. For example, a pod that was
+        deleted would return with a new `seq`, and so be the first victim of a preemption.
+        """
+        pods = dict(self.pods)
+        nodes = [replace(info, changed_pods=dict(info.changed_pods)) for info in self._nodes.values()]
+        yield
+        for key, pod in pods.items():
+            if self.pods.get(key) is not pod:
+                self.drop_pod(key)  # Otherwise, the pod's binding would keep its current `seq`.
+                self._set_pod(key, pod)
+        for info in nodes:
+            if self._nodes.get(info.node.name) != info:
+                self.set_node(info)
+
     @property
     def in_transaction(self) -> bool:
         return self._undo is not None

@@ -445,6 +445,18 @@ class MemoryStore:
             deleted = await self.delete(group_resource, key, check)
             return StoreWriteResult((await self.create(group_resource, key, obj)).stored, deleted.previous, True)
 
+    def put_back(self, old: StoredObject) -> None:
+        """Store an earlier version of an object again, with its original revision. A preview undoes a trial with this.
+
+        Listeners are told, but the history does not record it, so no watch may be open. If another object has taken
+        the key, delete that one first.
+        """
+        bucket = self.get_bucket(old.group_resource)
+        current: StoredObject | None = bucket.objects.get(old.key)
+        bucket.put(old, current)
+        self._index(old, current)
+        self._listeners.notify(Event("ADDED" if current is None else "MODIFIED", old, current, self._clock.now()))
+
     def update_type(
         self, group_resource: GroupResource, resource_type: ResourceType, convert: Callable[[JsonObject], JsonObject]
     ) -> None:

@@ -7,6 +7,8 @@ from __future__ import annotations
 
 from abc import abstractmethod
 from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from copy import deepcopy
 from dataclasses import dataclass, field
 
 from kube32_controllers.common.util.pod_conditions import with_condition
@@ -200,6 +202,16 @@ class Scheduler(SweepingController):
         store.subscribe(
             self.cache.observe, [NODES.group_resource, PODS.group_resource, *related], [NODES.group_resource]
         )
+
+    @contextmanager
+    def checkpoint(self) -> Iterator[None]:
+        """Forget what happens during a block, such as a preview's trial. The block must put back the stored objects."""
+        preemptions = deepcopy(self.preemptions)
+        attempt_counts = dict(self._attempt_counts)
+        with self.cache.checkpoint():
+            yield
+        self.preemptions = preemptions
+        self._attempt_counts = attempt_counts
 
     def hold_back(self, predicate: Callable[[JsonObject], bool]) -> None:
         """Do not try the pending pods for which `predicate` is true, and release any others that were held back."""

@@ -6,6 +6,7 @@ Follows `pkg/scheduler/schedule_one.go` of Kubernetes 1.36.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import replace
 
 from kube32_controllers.common.preemption import plan_nomination, plan_preemptions
@@ -41,6 +42,13 @@ class UpstreamScheduler(Scheduler):
         super().__init__(algorithm, interval)
         self._reservations: dict[str, Reservation] = {}  # of the assumed pods, by key
         self._backoff_until: dict[str, float] = {}  # Unix times, for the pods whose reservation failed
+
+    @contextmanager
+    def checkpoint(self) -> Iterator[None]:
+        reservations = dict(self._reservations)
+        with super().checkpoint():
+            yield
+        self._reservations = reservations
 
     def explain_by_node(self, pod: JsonObject, only: str = "") -> dict[str, str]:
         reasons = super().explain_by_node(pod, only)

@@ -62,6 +62,9 @@ class Backends:
     Args:
         is_node_up: Returns whether the pods of a node can answer requests.
         on_outage: Called with a backend that has just lost its last ready pod.
+
+    Attributes:
+        once_available: The names of the backends that had a ready pod before one of their pods or selectors changed.
     """
 
     def __init__(
@@ -81,7 +84,7 @@ class Backends:
         self._by_label: dict[tuple[str, _Label], list[Backend]] = {}
         # This holds the pods that may be ready, by namespace, label and key. A namespace is added on first use.
         self._pods: dict[str, dict[_Label, dict[str, StoredObject]]] = {}
-        self._once_available: set[str] = set()
+        self.once_available: set[str] = set()
         store.subscribe(self._observe_pod, [PODS])
         store.subscribe(self._observe, [SERVICES, INGRESSES, API_SERVICES, MUTATING, VALIDATING, *ROUTE_KINDS.values()])
         self._get_index()
@@ -114,7 +117,7 @@ class Backends:
 
     def was_ever_available(self, backend: Backend) -> bool:
         """Return whether a backend has or has had a ready pod."""
-        return backend.name in self._once_available or any(self.iter_ready_pods(backend))
+        return backend.name in self.once_available or any(self.iter_ready_pods(backend))
 
     def list_confined_to(self, nodes: Collection[str]) -> list[str]:
         """Return the names of the backends that have a ready pod on the `nodes` and none elsewhere."""
@@ -162,7 +165,7 @@ class Backends:
 
     def _check_for_outage(self, backend: Backend) -> None:
         """Report an outage if a backend that had a ready pod before the current event has none now."""
-        self._once_available.add(backend.name)
+        self.once_available.add(backend.name)
         if not self.is_available(backend):
             self._on_outage(backend)
 

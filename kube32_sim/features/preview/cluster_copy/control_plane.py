@@ -18,6 +18,7 @@ from kube32_sim.features.preview.cluster_copy.scope import RunScope
 from kube32_sim.options import Firmware
 from kube32_sim.options.profiles import ProfileChoice
 from kube32_sim.scheduler.interface import SchedulingAlgorithm
+from kube32_sim.storage.memory import MemoryStore
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -51,6 +52,7 @@ class ControlPlaneSpec:
 class ControlPlane(Protocol):
     """A control plane on a virtual clock that has no server and opens no connections."""
 
+    store: MemoryStore
     registry: Registry
     client: LocalClient
     scheduler: Scheduler

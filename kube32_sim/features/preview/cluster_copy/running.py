@@ -9,7 +9,6 @@ import asyncio
 from collections import Counter, defaultdict
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Sequence
 from contextlib import asynccontextmanager
-from copy import deepcopy
 from dataclasses import dataclass, field, replace
 from functools import partial
 
@@ -168,7 +167,7 @@ class ClusterCopy:
         self.scheduler.hold_back(self.has_given_up_preempting)
         self.registry = self._control_plane.registry
         self.client = self._control_plane.client
-        self.store = self.registry.store
+        self.store = self._control_plane.store
         self.clock = self.registry.clock
         self._experiments = [Experiment(ChangeLog(self.store, self.scheduler.algorithm))]
         self._worker: asyncio.Task[None] | None = None
@@ -242,7 +241,7 @@ class ClusterCopy:
     async def trial(
         self, failed_nodes: Collection[str] = (), *, watched_pods: Collection[str] = (), keep_warnings: bool = False
     ) -> AsyncIterator[Experiment]:
-        """Run an experiment, and then restore every object. Trials can be nested.
+        """Run an experiment, and then restore the objects and the scheduler's state. Trials can be nested.
 
         See `RunScope` for the arguments. The watched pods start again from the beginning, in their order. The trial's
         warnings are discarded with it, unless `keep_warnings` is set.
@@ -252,46 +251,44 @@ class ClusterCopy:
         warnings = self.warnings if keep_warnings else Warnings()
         experiment = Experiment(log, warnings=warnings, next_numbers=self.experiment.next_numbers.copy())
         active = {group_resource: dict(keys) for group_resource, keys in self.loaded.active.items()}
-        preemptions = deepcopy(self.scheduler.preemptions)
+        down_nodes = set(self.loaded.down_nodes)
+        once_available = set(self.backends.once_available)
         outer = self.scope
         self.scope = replace(outer, failed_nodes=failed_nodes, watched_pods=watched_pods)
         self._experiments.append(experiment)
         experiment.outages.update(self.backends.list_confined_to(failed_nodes))
-        for key in watched_pods:
-            if (stored := self.store.get(PODS, key)) is not None:
-                pod = stored.copy()
-                claims = {name: value for name, value in pod["status"].items() if name in _CLAIM_STATUS_FIELDS}
-                await self.put(PODS, key, {**pod, "status": {"phase": "Pending", **claims}})
-        # Start the controllers before the caller changes anything. When they start, they ignore objects at rest, so
-        # they notice a change only through its watch event.
-        await self.catch_up()
-        yield experiment
-        await self._stop()
-        self.scope = outer
-        self.scheduler.preemptions = preemptions
-        # Restoring the objects causes store events too. Record them in a temporary experiment, so that they appear
-        # neither in the trial's results nor in those of the enclosing experiment.
-        self._experiments[-1] = Experiment(replace(log, created={}, deleted={}, failed_creates={}, replacements={}))
-        await self._restore(experiment.undo)
+        with self.scheduler.checkpoint():
+            for key in watched_pods:
+                if (stored := self.store.get(PODS, key)) is not None:
+                    pod = stored.copy()
+                    claims = {name: value for name, value in pod["status"].items() if name in _CLAIM_STATUS_FIELDS}
+                    await self.put(PODS, key, {**pod, "status": {"phase": "Pending", **claims}})
+            # Start the controllers before the caller changes anything. When they start, they ignore objects at rest,
+            # so they notice a change only through its watch event.
+            await self.catch_up()
+            yield experiment
+            await self._stop()
+            self.scope = outer
+            # Restoring the objects causes store events too. Record them in a temporary experiment, so that they appear
+            # neither in the trial's results nor in those of the enclosing experiment.
+            empty_log = replace(log, created={}, deleted={}, failed_creates={}, replacements={})
+            self._experiments[-1] = Experiment(empty_log)
+            await self._restore(experiment.undo)
         self._experiments.pop()
         self.loaded.active = defaultdict(dict, active)
+        self.loaded.down_nodes = down_nodes
+        self.backends.once_available = once_available
         self._deferred.clear()
 
     async def _restore(self, undo: dict[tuple[GroupResource, str], StoredObject | None]) -> None:
-        # Write nodes after pods, and rewrite each board whose pods are restored. The scheduler assumes that a board's
-        # reported free resources account only for the pods that have an older revision than the board.
-        versions = dict(undo)
-        for (group_resource, _), old in undo.items():
-            name = old.get_field_value("spec.nodeName") if old and group_resource == PODS else ""
-            if (node := self.store.get(NODES, name)) and reports_free_resources(node.get_object()):
-                versions.setdefault((NODES, name), node)
-        for (group_resource, key), old in sorted(versions.items(), key=lambda item: item[0][0] == NODES):
+        for (group_resource, key), old in undo.items():
             current = self.store.get(group_resource, key)
             if current is not None and (old is None or old.uid != current.uid):
                 await self.store.delete(group_resource, key, lambda stored: None)
-                current = None
             if old is not None:
-                await self.put(group_resource, key, old.copy())
+                # The revision must be the original one too. It tells which of two pods of the same second came first,
+                # and whether the free resources that a board reports account for a pod.
+                self.store.put_back(old)
 
     async def put(self, group_resource: GroupResource, key: str, obj: JsonObject) -> None:
         """Create or overwrite an object without admission."""

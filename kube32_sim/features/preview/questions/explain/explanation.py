@@ -176,8 +176,6 @@ class _ChangeSearch:
                 found += await self._try(change)
                 if len(found) == enough:
                     break
-        # These come last, because they create the pod again. Even after the trial, it is then behind the other pending
-        # pods of the same second in the scheduler's queue.
         for change in propose_pod_changes(scheduler, pod):
             found += await self._try(change)
         return found

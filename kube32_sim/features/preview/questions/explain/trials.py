@@ -49,7 +49,6 @@ class SuggestionTrials:
         cluster's DNS loses its last pod.
         """
         cluster = self._cluster
-        down_nodes = set(cluster.loaded.down_nodes)
         async with cluster.trial() as experiment:
             # If admission rejects a change, the pod does not run, and the check below discards the suggestion.
             with suppress(ApiError):
@@ -59,7 +58,6 @@ class SuggestionTrials:
             placement = stored and PlacementReporter(cluster, {}).describe_existing(stored)
             has_outage = any(backend.name in experiment.outages for backend in cluster.backends)
             has_side_effects = has_outage or self._has_side_effects(changes)
-        cluster.loaded.down_nodes |= down_nodes
         return placement if placement and placement.would_run and not has_side_effects else None
 
     def _has_side_effects(self, changes: Sequence[ProposedChange]) -> bool:
