@@ -135,15 +135,19 @@ def test_exception_of_a_thread_that_was_left_behind_is_a_warning(shared: Suite) 
 
         work = queue.Queue()
 
+        def worker():
+            key = work.get()
+            sum(range(1_000_000))  # The test function returns meanwhile.
+            raise KeyError(key)
+
         def main():
-            threading.Thread(target=lambda: {}[work.get()], daemon=True).start()
+            threading.Thread(target=worker, daemon=True).start()
 
         def test_first(kube32):
             kube32.start(main)
 
         def test_later(kube32):
             work.put("phase")
-            kube32.advance(1)
         """
     )
     result = shared.run(timeout=TIME_LIMIT)
