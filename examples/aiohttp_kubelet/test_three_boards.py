@@ -30,5 +30,5 @@ def test_pod_leaves_a_board_that_is_cut_off(kube32):
     kube32.wait_for(f"node/{lost}", "condition=Ready", timeout="10s")
     for other in {"desk", "hall", "shed"} - {lost}:
         assert "NodeNotReady" not in [event["reason"] for event in kube32.events(f"node/{other}")]
-        accepted = [request.body for request in kube32.requests(reference=f"node/{other}") if request.code == 200]
+        accepted = [each.body for each in kube32.requests(reference=f"node/{other}") if each.code in (200, 201)]
         assert NOT_READY not in accepted  # A board's own report records no Event.
