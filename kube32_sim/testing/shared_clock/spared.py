@@ -10,7 +10,6 @@ from __future__ import annotations
 import queue
 from collections.abc import Iterable
 from inspect import currentframe
-from traceback import walk_stack
 
 from kube32_sim.testing.shared_clock.failures import HIDDEN_FILES
 from kube32_sim.testing.shared_clock.threads import Place, ThreadTable, TrackedThread, Wait
@@ -41,22 +40,20 @@ def begin_wait(thread: TrackedThread, source: object, timeout: float | None) -> 
     if thread.program is None:
         return Wait()
     wait = _WorkWait(thread, source)
-    if timeout is None:
-        wait.place = _find_place(source)
-        _replace_spared_threads(thread, wait.place)
+    if timeout is None and (place := _find_place(source)):
+        wait.place = place
+        _replace_spared_threads(thread, place)
     return wait
 
 
-def _find_place(source: object) -> Place:
-    """Return where the calling thread waits.
-
-    For a queue or an event, only the function that calls it counts. On another condition, threads that expect different
-    things may share a function, so all of their callers must be the same too.
-    """
-    stack = [frame.f_code for frame, _ in walk_stack(currentframe())]
-    callers = tuple(code for code in stack if not code.co_filename.startswith(_WAIT_FILES))
-    is_queue_or_event = any(code.co_qualname in _WORK_METHODS for code in stack)
-    return Place(source, callers[:1] if is_queue_or_event else callers)
+def _find_place(source: object) -> Place | None:
+    """Return where the caller waits, or None for another condition, on which threads may expect different things."""
+    methods = set()
+    frame = currentframe()
+    while frame and frame.f_code.co_filename.startswith(_WAIT_FILES):
+        methods.add(frame.f_code.co_qualname)
+        frame = frame.f_back
+    return Place(source, frame.f_code if frame else None) if methods & _WORK_METHODS else None
 
 
 def note_spared_threads(table: ThreadTable, threads: Iterable[TrackedThread]) -> None:

@@ -68,24 +68,6 @@ def test_each_tests_workers_get_its_items(kube32: Kube32, queue_class, count: in
     assert taken == [0, 1, 2, 3, 4]
 
 
-def test_worker_of_a_queue_that_is_built_on_a_condition_is_replaced(kube32: Kube32) -> None:
-    condition = threading.Condition()
-    items, taken = [], {}
-
-    def worker(name: str) -> None:
-        with condition:
-            condition.wait_for(lambda: items)
-            taken[name] = items.pop()
-
-    kube32.start(run_workers, worker, "old").stop()
-    kube32.start(run_workers, worker, "new")
-    with condition:
-        items.append("item")
-        condition.notify()
-    kube32.advance(1)
-    assert taken == {"new": "item"}
-
-
 def test_event_wakes_only_the_latest_worker(kube32: Kube32) -> None:
     event = threading.Event()
     woken = []
@@ -204,7 +186,7 @@ def test_correct_helper_is_not_replaced_by_another_function_on_its_event(kube32:
     assert woken == {"helper", "worker"}
 
 
-def test_correct_helper_is_not_replaced_by_another_caller_of_its_condition(kube32: Kube32) -> None:
+def test_correct_helper_is_not_replaced_on_a_plain_condition(kube32: Kube32) -> None:
     condition = threading.Condition()
     messages, taken = set(), set()
 
@@ -213,8 +195,8 @@ def test_correct_helper_is_not_replaced_by_another_caller_of_its_condition(kube3
             condition.wait_for(lambda: message in messages)
         taken.add(message)
 
-    kube32.start(run_workers, lambda: take("request")).stop()
-    kube32.start(lambda: take("reply"))
+    kube32.start(run_workers, take, "request").stop()
+    kube32.start(run_workers, take, "reply")
     with condition:
         messages.update(["request", "reply"])
         condition.notify_all()
