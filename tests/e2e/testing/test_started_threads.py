@@ -172,29 +172,38 @@ def test_correct_worker_that_a_fixture_dismisses_late_gets_no_warning(shared: Su
             yield (event := threading.Event())
             event.set()
 
+        @pytest.fixture
+        def semaphore():
+            yield (semaphore := threading.Semaphore(0))
+            semaphore.release()
+
         @pytest.fixture(scope="class")
         def class_event():
             yield (event := threading.Event())
             event.set()
 
-        def main(event, url):
-            threading.Thread(target=lambda: event.wait() and urlopen(url), daemon=True).start()
+        def main(wait, url):
+            threading.Thread(target=lambda: wait() and urlopen(url), daemon=True).start()
+
+        @pytest.mark.parametrize("number", [1, 2, 3])
+        def test_plain_condition(semaphore, kube32, number):
+            kube32.start(main, semaphore.acquire, kube32.url)
 
         @pytest.mark.parametrize("number", [1, 2, 3])
         def test_function_scope(own_event, kube32, number):
-            kube32.start(main, own_event, kube32.url)
+            kube32.start(main, own_event.wait, kube32.url)
 
         class TestClassScope:
             @pytest.mark.parametrize("number", [1, 2, 3])
             def test_it(self, class_event, kube32, number):
                 if number == 1:
-                    kube32.start(main, class_event, kube32.url)
+                    kube32.start(main, class_event.wait, kube32.url)
 
         def test_later(kube32):
             kube32.advance(1)
         """
     )
-    shared.run(timeout=TIME_LIMIT).assert_outcomes(passed=7, warnings=0)
+    shared.run(timeout=TIME_LIMIT).assert_outcomes(passed=10, warnings=0)
 
 
 @pytest.mark.slow
