@@ -162,3 +162,27 @@ def test_defaults(verb, kube32_session):
 def test_defaults_follow_kind_and_return_to_the_suite_cluster(suite: Suite) -> None:
     suite.write(test_it=BESIDE_SUITE_CLUSTER)
     suite.run("--kube32-kind", "--kube32-cluster").assert_outcomes(passed=2)
+
+
+UNUSED_FAULT = """
+import subprocess
+
+SCENARIO = '''
+apiVersion: sim.kube32.io/v1alpha1
+kind: FaultScenario
+metadata: {name: cluster}
+spec: {rules: [{name: busy, match: {resources: [configmaps], verbs: [create]}, effect: {status: 429}}]}
+'''
+
+def test_fault_is_never_triggered():
+    subprocess.run(["kind", "create", "cluster"], check=True)
+    subprocess.run(["kubectl", "apply", "-f", "-"], input=SCENARIO, text=True, check=True)
+"""
+
+
+@pytest.mark.slow
+def test_unused_fault_of_a_cluster_that_outlives_the_tests_gets_a_warning(suite: Suite) -> None:
+    suite.write(test_it=UNUSED_FAULT)
+    result = suite.run("--kube32-kind")
+    result.assert_outcomes(passed=1, warnings=1)
+    result.stdout.fnmatch_lines(["*ApiWarning: fault rule busy * injected nothing*"])
