@@ -60,7 +60,6 @@ def note_spared_threads(table: ThreadTable, threads: Iterable[TrackedThread]) ->
     """Record where the threads of a stopped program are waiting. A later program may be waiting there already."""
     for tracked in threads:
         if wait := tracked.wait:
-            tracked.is_spared = True
             tracked.spared_in = wait.place
     for tracked, wait in table.read_waits().items():
         if wait and wait.place:

@@ -186,7 +186,7 @@ def test_correct_worker_that_a_fixture_dismisses_late_gets_no_warning(shared: Su
             threading.Thread(target=lambda: wait() and urlopen(url), daemon=True).start()
 
         @pytest.mark.parametrize("number", [1, 2, 3])
-        def test_plain_condition(semaphore, kube32, number):
+        def test_semaphore(semaphore, kube32, number):
             kube32.start(main, semaphore.acquire, kube32.url)
 
         @pytest.mark.parametrize("number", [1, 2, 3])
@@ -204,6 +204,28 @@ def test_correct_worker_that_a_fixture_dismisses_late_gets_no_warning(shared: Su
         """
     )
     shared.run(timeout=TIME_LIMIT).assert_outcomes(passed=10, warnings=0)
+
+
+def test_spared_thread_that_blocks_on_a_pipe_does_not_delay_each_later_test(shared: Suite) -> None:
+    shared.write(
+        test_it=f"""
+        import os, queue, threading, pytest
+
+        work = queue.Queue()
+
+        def main():
+            threading.Thread(target=lambda: os.read(work.get(), 1), daemon=True).start()
+
+        def test_first(kube32):
+            kube32.start(main).stop()
+            work.put(os.pipe()[0])
+
+        @pytest.mark.parametrize("number", range({TIME_LIMIT}))  # Each would wait for two seconds.
+        def test_later(number):
+            pass
+        """
+    )
+    shared.run(timeout=TIME_LIMIT).assert_outcomes(passed=1 + TIME_LIMIT, warnings=0)
 
 
 @pytest.mark.slow
