@@ -228,6 +228,56 @@ def test_spared_thread_that_blocks_on_a_pipe_does_not_delay_each_later_test(shar
     shared.run(timeout=TIME_LIMIT).assert_outcomes(passed=1 + TIME_LIMIT, warnings=0)
 
 
+def test_end_of_a_test_waits_for_a_spared_thread_only_if_it_has_been_woken(shared: Suite) -> None:
+    shared.write(
+        test_it="""
+        import os, queue, threading, pytest
+        from kube32_sim.testing.shared_clock.driver import Driver
+
+        work = queue.Queue()
+        reader, writer = os.pipe()
+        awaited = []
+
+        @pytest.fixture(scope="module", autouse=True)
+        def record_waits():
+            def wait_until_idle(driver, groups, *args, original=Driver.wait_until_idle):
+                awaited.extend(groups)
+                return original(driver, groups, *args)
+
+            with pytest.MonkeyPatch.context() as patch:
+                patch.setattr(Driver, "wait_until_idle", wait_until_idle)
+                yield
+
+        def worker():
+            while True:
+                os.read(work.get(), 1)
+                work.task_done()
+
+        def test_start(kube32):
+            kube32.start(threading.Thread(target=worker, daemon=True).start)
+
+        @pytest.mark.parametrize("number", [1, 2], scope="class")
+        class TestRound:
+            def test_leave_it_idle(self, number, kube32):
+                kube32.advance(1)
+                awaited.clear()
+
+            def test_wake_it(self, number):
+                assert not awaited
+                work.put(reader)
+
+            def test_leave_it_blocked(self, number):
+                assert len(awaited) == 1
+
+            def test_let_it_finish(self, number):
+                assert len(awaited) == 1
+                os.write(writer, b"x")
+                work.join()
+        """
+    )
+    shared.run(timeout=TIME_LIMIT).assert_outcomes(passed=9, warnings=0)
+
+
 @pytest.mark.slow
 def test_correct_programs_keep_the_threads_of_their_libraries(shared: Suite) -> None:
     shared.write(
