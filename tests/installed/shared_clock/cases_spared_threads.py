@@ -5,6 +5,7 @@ Most cases share their queue between three tests in a row, as the module of a pr
 
 import logging
 import queue
+import sys
 import threading
 import time
 from collections import defaultdict
@@ -134,6 +135,7 @@ def test_correct_pool_at_module_level_keeps_its_idle_threads(kube32: Kube32, num
     assert len(results) == number
 
 
+@pytest.mark.skipif(sys.platform == "win32", reason="the pool waits on a pipe there, which holds the clock")
 @three_tests
 def test_correct_pool_of_multiprocessing_keeps_its_threads(kube32: Kube32, number: int) -> None:
     results = []
