@@ -18,3 +18,10 @@ def test_helper_that_wakes_up_while_its_wait_is_polled_is_active() -> None:
     assert not helper.is_active
     helper.wait = DrainedWait()
     assert helper.is_active
+
+
+def test_suspended_thread_is_not_active_even_while_it_runs() -> None:
+    helper = TrackedThread(Mock(), Thread(), ThreadGroup())
+    assert helper.is_active
+    helper.suspend()
+    assert not helper.is_active
