@@ -113,6 +113,59 @@ def test_script_of_start_is_isolated(suite: Suite, production: Kube32) -> None:
     result.stdout.fnmatch_lines(["*tried to reach *pass kube32.url to it*"])
 
 
+STOPPED_CLUSTER = """
+from helpers import *
+
+def list_as_cluster(address):
+    cluster = {"name": "stopped", "cluster": {"server": "https://%s:%d" % address}}
+    pathlib.Path(REAL_HOME, ".kube/stopped").write_text(yaml.safe_dump({"clusters": [cluster]}))
+    socket.getaddrinfo("127.0.0.1", 1)  # A lookup makes the guard read the user's kubeconfigs again.
+"""
+SCRIPT_SERVER = """
+from stopped import *
+
+listener = socket.create_server(("127.0.0.1", 0))
+pathlib.Path("port").write_text(str(listener.getsockname()[1]))
+accepted, client_address = listener.accept()
+list_as_cluster(client_address)
+accepted.recv(100)
+accepted.sendall(b"HTTP/1.1 200 OK")
+listener.accept()
+"""
+CLIENT_ON_A_LISTED_PORT = """
+from stopped import *
+
+@pytest.fixture(params=["default-address", "script"])
+def client(kube32, request):
+    if request.param == "script":
+        kube32.start("script.py")
+        port = pathlib.Path("port").read_text()
+    else:
+        assert server() != kube32.url
+        port = server().rpartition(":")[2]
+    with socket.create_connection(("127.0.0.1", port), timeout=30) as client:
+        list_as_cluster(client.getsockname())
+        yield client
+
+def test_reply(client):
+    client.sendall(b"GET /version HTTP/1.1\\r\\nHost: localhost\\r\\n\\r\\n")
+    assert client.recv(12) == b"HTTP/1.1 200"
+
+def test_connection(client):
+    socket.create_connection(client.getsockname())
+"""
+
+
+@pytest.mark.usefixtures("production")
+def test_default_address_and_script_answer_a_client_on_a_listed_port_which_stays_refused(suite: Suite) -> None:
+    suite.write(stopped=STOPPED_CLUSTER, script=SCRIPT_SERVER, test_it=CLIENT_ON_A_LISTED_PORT)
+    # The other clocks use uvloop, whose replies bypass the guard.
+    result = suite.run("-okube32_clock=shared", "-okube32_isolate=true", "-rp")
+    result.assert_outcomes(passed=2, failed=2)
+    result.stdout.fnmatch_lines(["E *IsolationError: *tried to reach *listed in *stopped.*"] * 2)
+    result.stdout.fnmatch_lines(["PASSED *::test_reply*"] * 2)
+
+
 LIFETIMES = """
 from helpers import *
 from unittest import mock
