@@ -279,7 +279,8 @@ def test_end_of_a_test_waits_for_a_spared_thread_only_if_it_has_been_woken(share
 
 
 @pytest.mark.slow
-def test_correct_programs_keep_the_threads_of_their_libraries(shared: Suite) -> None:
+def test_correct_programs_keep_the_threads_of_their_libraries(shared: Suite, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("USER", "operator")  # kopf fails under a user ID without a name.
     shared.write(
         test_it="""
         import time, kopf, kr8s, pytest
