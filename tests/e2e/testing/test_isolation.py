@@ -118,7 +118,8 @@ from helpers import *
 
 def list_as_cluster(address):
     cluster = {"name": "stopped", "cluster": {"server": "https://%s:%d" % address}}
-    pathlib.Path(REAL_HOME, ".kube/stopped").write_text(yaml.safe_dump({"clusters": [cluster]}))
+    # If the test and its script shared a file, one could read it just after the other has truncated it.
+    pathlib.Path(REAL_HOME, f".kube/{os.getpid()}-stopped").write_text(yaml.safe_dump({"clusters": [cluster]}))
     socket.getaddrinfo("127.0.0.1", 1)  # A lookup makes the guard read the user's kubeconfigs again.
 """
 SCRIPT_SERVER = """
@@ -130,7 +131,7 @@ accepted, client_address = listener.accept()
 list_as_cluster(client_address)
 accepted.recv(100)
 accepted.sendall(b"HTTP/1.1 200 OK")
-listener.accept()
+listener.accept()  # This keeps the script running until the test ends.
 """
 CLIENT_ON_A_LISTED_PORT = """
 from stopped import *
@@ -141,7 +142,7 @@ def client(kube32, request):
         kube32.start("script.py")
         port = pathlib.Path("port").read_text()
     else:
-        assert server() != kube32.url
+        assert server() != kube32.url  # The default address has a listener of its own.
         port = server().rpartition(":")[2]
     with socket.create_connection(("127.0.0.1", port), timeout=30) as client:
         list_as_cluster(client.getsockname())
@@ -151,13 +152,14 @@ def test_reply(client):
     client.sendall(b"GET /version HTTP/1.1\\r\\nHost: localhost\\r\\n\\r\\n")
     assert client.recv(12) == b"HTTP/1.1 200"
 
-def test_connection(client):
+def test_connection_to_the_listed_port(client):
+    # This test must fail. `pytest.raises` would not help, because even a caught refusal fails its test.
     socket.create_connection(client.getsockname())
 """
 
 
 @pytest.mark.usefixtures("production")
-def test_default_address_and_script_answer_a_client_on_a_listed_port_which_stays_refused(suite: Suite) -> None:
+def test_listed_port_gets_replies_but_no_connections(suite: Suite) -> None:
     suite.write(stopped=STOPPED_CLUSTER, script=SCRIPT_SERVER, test_it=CLIENT_ON_A_LISTED_PORT)
     # The other clocks use uvloop, whose replies bypass the guard.
     result = suite.run("-okube32_clock=shared", "-okube32_isolate=true", "-rp")
