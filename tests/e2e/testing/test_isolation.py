@@ -115,11 +115,14 @@ def test_script_of_start_is_isolated(suite: Suite, production: Kube32) -> None:
 
 STOPPED_CLUSTER = """
 from helpers import *
+import uuid
 
 def list_as_cluster(address):
     cluster = {"name": "stopped", "cluster": {"server": "https://%s:%d" % address}}
-    # If the test and its script shared a file, one could read it just after the other has truncated it.
-    pathlib.Path(REAL_HOME, f".kube/{os.getpid()}-stopped").write_text(yaml.safe_dump({"clusters": [cluster]}))
+    # Each call writes a new file. Another process could read a rewritten one while it is truncated,
+    # and the guard would miss a change that leaves its size and timestamp alike.
+    kubeconfig = pathlib.Path(REAL_HOME, f".kube/{uuid.uuid4()}-stopped")
+    kubeconfig.write_text(yaml.safe_dump({"clusters": [cluster]}))
     socket.getaddrinfo("127.0.0.1", 1)  # A lookup makes the guard read the user's kubeconfigs again.
 """
 SCRIPT_SERVER = """
