@@ -120,7 +120,7 @@ import uuid
 def list_as_cluster(address):
     cluster = {"name": "stopped", "cluster": {"server": "https://%s:%d" % address}}
     # Each call writes a new file. Another process could read a rewritten one while it is truncated,
-    # and the guard would miss a change that leaves its size and timestamp alike.
+    # and the guard would miss a rewrite that keeps the file's size and modification time.
     kubeconfig = pathlib.Path(REAL_HOME, f".kube/{uuid.uuid4()}-stopped")
     kubeconfig.write_text(yaml.safe_dump({"clusters": [cluster]}))
     socket.getaddrinfo("127.0.0.1", 1)  # A lookup makes the guard read the user's kubeconfigs again.
@@ -132,9 +132,10 @@ listener = socket.create_server(("127.0.0.1", 0))
 pathlib.Path("port").write_text(str(listener.getsockname()[1]))
 accepted, client_address = listener.accept()
 list_as_cluster(client_address)
-accepted.recv(100)
+if accepted.recv(100) == b"call me back":
+    socket.create_connection(client_address)
 accepted.sendall(b"HTTP/1.1 200 OK")
-listener.accept()  # This keeps the script running until the test ends.
+listener.accept()  # An exit could reset the connection before the client has read the reply.
 """
 CLIENT_ON_A_LISTED_PORT = """
 from stopped import *
@@ -158,6 +159,12 @@ def test_reply(client):
 def test_connection_to_the_listed_port(client):
     # This test must fail. `pytest.raises` would not help, because even a caught refusal fails its test.
     socket.create_connection(client.getsockname())
+
+@pytest.mark.parametrize("client", ["script"], indirect=True)
+def test_scripts_connection_to_the_listed_port(client):
+    # This test must fail too, because the script's own guard refuses a new connection to that port.
+    client.sendall(b"call me back")
+    client.recv(12)  # Wait until the script has crashed.
 """
 
 
@@ -166,8 +173,9 @@ def test_listed_port_gets_replies_but_no_connections(suite: Suite) -> None:
     suite.write(stopped=STOPPED_CLUSTER, script=SCRIPT_SERVER, test_it=CLIENT_ON_A_LISTED_PORT)
     # The other clocks use uvloop, whose replies bypass the guard.
     result = suite.run("-okube32_clock=shared", "-okube32_isolate=true", "-rp")
-    result.assert_outcomes(passed=2, failed=2)
-    result.stdout.fnmatch_lines(["E *IsolationError: *tried to reach *listed in *stopped.*"] * 2)
+    result.assert_outcomes(passed=2, failed=3)
+    heading, refusal = "_* test_*connection_* _*", "*IsolationError: *tried to reach *listed in *stopped.*"
+    result.stdout.fnmatch_lines([heading, refusal] * 3)
     result.stdout.fnmatch_lines(["PASSED *::test_reply*"] * 2)
 
 
