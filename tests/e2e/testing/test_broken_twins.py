@@ -282,9 +282,12 @@ TWINS = [
         test="test_pod_leaves_a_board_that_is_cut_off",
         mistake="reports-all-boards-not-ready",
         old="await asyncio.sleep(1)",
-        new=f"""for name in ("desk", "hall", "shed"):
-                    with suppress(aiohttp.ClientError, TimeoutError):
-                        await self.send("PATCH", "/api/v1/nodes/" + name, {NOT_READY})
+        # It reports only once. Repeated reports could leave the evicted pod without a Ready board, and fail the wait.
+        new=f"""if not hasattr(self, "has_reported"):
+                    self.has_reported = True
+                    for name in ("desk", "hall", "shed"):
+                        with suppress(aiohttp.ClientError, TimeoutError):
+                            await self.send("PATCH", "/api/v1/nodes/" + name, {NOT_READY})
                 await asyncio.sleep(1)""",
         fails_at=NO_OWN_REPORT,
     ),
