@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ec import EllipticCurvePrivateKey
     from cryptography.hazmat.primitives.asymmetric.rsa import RSAPrivateKey
     from cryptography.hazmat.primitives.asymmetric.types import PublicKeyTypes
+    from jwt import PyJWK
 
 
 ISSUER = "https://kubernetes.default.svc.cluster.local"
@@ -106,6 +107,14 @@ class SigningKey:
         return VerificationKey(self.private_key.public_key())
 
     @cached_property
+    def private_jwk(self) -> PyJWK:
+        """The private key as a JSON Web Key. PyJWT 2.16 deprecates raw keys."""
+        from jwt import PyJWK, get_algorithm_by_name
+
+        algorithm = self.public_key.algorithm
+        return PyJWK(get_algorithm_by_name(algorithm).to_jwk(self.private_key, as_dict=True), algorithm)
+
+    @cached_property
     def trusted_keys(self) -> Sequence[VerificationKey]:
         by_id = {key.id: key for key in (self.public_key, *self._also_trusted)}
         return tuple(by_id.values())
@@ -142,7 +151,7 @@ def sign_token(claims: JsonObject, key: SigningKey) -> str:
 
     # Kubernetes tokens have no "typ" header.
     headers = {"kid": key.public_key.id, "typ": None}
-    return api_jws.encode(orjson.dumps(claims), key.private_key, key.public_key.algorithm, headers=headers)
+    return api_jws.encode(orjson.dumps(claims), key.private_jwk, key.public_key.algorithm, headers=headers)
 
 
 def read_unverified_issuer(token: str) -> str:
@@ -177,9 +186,9 @@ def verify_token(token: str, key: SigningKey) -> JsonObject | None:
 @lru_cache(maxsize=64)
 def _verify_signature(token: str, key: VerificationKey) -> bytes:
     """Return a token's payload, or raise if `key` did not sign it. Cached because clients reuse their token."""
-    from jwt import api_jws
+    from jwt import PyJWK, api_jws
 
-    verified = api_jws.decode_complete(token, key.key, algorithms=[key.algorithm])
+    verified = api_jws.decode_complete(token, PyJWK(_build_jwk(key)), algorithms=[key.algorithm])
     # PyJWT accepts several base64 spellings of one signature. Only the issued spelling is valid.
     if verified["header"].get("kid") != key.id or token.rpartition(".")[2] != _encode_base64url(verified["signature"]):
         raise ValueError("the token has the wrong key ID or a non-canonical signature")

@@ -132,7 +132,8 @@ async def test_programs_serve_a_bare_api_server(tmp_path: Path, capsys: pytest.C
         issued = await admin.create(SERVICE_ACCOUNTS, "default", {"spec": {}}, subresource="token", name="robot")
         token = issued["status"]["token"]
         issuer = f"{environment.url}/"
-        jwt.decode(token, environment.signer.key.public_key(), ["ES256"], issuer=issuer, audience=issuer)
+        jwk = jwt.get_algorithm_by_name("ES256").to_jwk(environment.signer.key.public_key(), as_dict=True)
+        jwt.decode(token, jwt.PyJWK(jwk), ["ES256"], issuer=issuer, audience=issuer)
         review = await admin.create(TOKEN_REVIEWS, "", {"spec": {"token": token}})
         assert review["status"]["user"]["username"] == "system:serviceaccount:default:robot"
 

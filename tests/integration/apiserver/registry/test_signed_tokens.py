@@ -5,12 +5,14 @@ from __future__ import annotations
 import base64
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import orjson
 import pytest
-from cryptography.hazmat.primitives.asymmetric import padding, rsa
+from cryptography.hazmat.primitives.asymmetric import ec, padding, rsa
 from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, PublicFormat
+from jwt import PyJWK, api_jws
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
@@ -75,6 +77,27 @@ def test_token_verifies_against_published_jwks() -> None:
     public = rsa.RSAPublicNumbers(exponent, modulus).public_key()
     public.verify(decode_segment(signature), f"{header}.{body}".encode(), padding.PKCS1v15(), SHA256())
     assert service_account_tokens.verify_token(token, KEY) == claims()
+
+
+@pytest.mark.parametrize("curve", [None, ec.SECP256R1(), ec.SECP384R1(), ec.SECP521R1()])
+def test_pyjwt_is_given_no_raw_key(curve: ec.EllipticCurve | None) -> None:
+    """PyJWT 2.16 warns about a raw key, which fails a suite that turns warnings into errors. Older versions do not."""
+    key = KEY
+    if curve:
+        # This key's leading zeros must survive the conversion to a JSON Web Key.
+        pem = ec.derive_private_key(1, curve).private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
+        key = service_account_tokens.SigningKey(pem)
+    payload = {**claims(), "jti": "not in the cache of verified tokens"}
+
+    with (
+        mock.patch.object(api_jws, "encode", wraps=api_jws.encode) as encode,
+        mock.patch.object(api_jws, "decode_complete", wraps=api_jws.decode_complete) as decode,
+    ):
+        token = service_account_tokens.sign_token(payload, key)
+        assert service_account_tokens.verify_token(token, key) == payload
+
+    assert isinstance(encode.call_args.args[1], PyJWK)
+    assert isinstance(decode.call_args.args[1], PyJWK)
 
 
 def forge_token(header: JsonObject, body: JsonObject, signature: str = "") -> str:
