@@ -5,6 +5,8 @@ tests/installed/shared_clock has the cases that need no library and no look at p
 
 from __future__ import annotations
 
+import sys
+
 import pytest
 
 from tests.support.plugin import SETTINGS, Suite
@@ -317,8 +319,10 @@ def test_correct_programs_keep_the_threads_of_their_libraries(shared: Suite, mon
             assert len(kube32.list("nodes", labels="checked")) == 2
         """
     )
-    result = shared.run("-Werror::kube32_sim.testing.ApiWarning", timeout=TIME_LIMIT)
-    result.assert_outcomes(passed=9)
+    # On Windows, the pool of `async_req` waits on a pipe, which holds the clock.
+    selection, passed = (["-k", "not async_req"], 6) if sys.platform == "win32" else ([], 9)
+    result = shared.run("-Werror::kube32_sim.testing.ApiWarning", *selection, timeout=TIME_LIMIT)
+    result.assert_outcomes(passed=passed)
 
 
 def test_mocks_of_the_platform_and_of_threads_hold_no_later_test(shared: Suite) -> None:
