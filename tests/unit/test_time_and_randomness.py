@@ -61,6 +61,8 @@ ALLOWED = {
     "kube32_sim/testing/shared_clock/timeline.py": {
         f"{UNMOCKED_TIME}.{name}" for name in ("time", "monotonic", "perf_counter")
     },
+    # A slow controller pauses to leave CPU time to other tasks, even while the cluster's clock is held.
+    "kube32_sim/client/runtime/runner.py": {"kube32_sim.apimachinery.clock.real.RealClock"},
     # Secrets must be unpredictable.
     "kube32_sim/cluster/credentials.py": {"secrets.token_urlsafe"},
     "kube32_sim/apiserver/registry/tokens.py": {"secrets.token_bytes"},

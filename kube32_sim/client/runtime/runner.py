@@ -19,6 +19,7 @@ from math import ceil, floor, inf
 from typing import Any
 
 from kube32_sim.apimachinery.clock.base import Clock
+from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.util.metrics import ControllerMetrics, stopwatch
 from kube32_sim.apimachinery.util.tasks import cancel_and_wait, yield_to_loop
@@ -434,13 +435,13 @@ class ControllerRunner:
         """Leave most of the CPU time to other tasks if reconciling is slow, which it never is on a virtual clock.
 
         Otherwise, a stream of changes to a large set of pods would trigger one reconciliation per event loop iteration.
+
+        The task counts as busy during the pause, because its pending key keeps the cluster from being settled. So it
+        must not sleep on the cluster's clock, which an advance holds until no task is busy.
         """
         if (remaining := self._paused_until - self._clock.monotonic()) > 0:
-            self._clock.task_counter.increment()  # The pending key keeps the cluster from being settled.
-            try:
-                await self._clock.sleep(remaining)
-            finally:
-                self._clock.task_counter.decrement()
+            self._paused_until = 0.0  # If the cluster's clock stands still, each later key would pause again.
+            await RealClock().sleep(min(remaining, MAX_PAUSE_SECONDS))  # The host's date may have been set back.
 
     async def _prepare(self, key: str) -> None:
         for _round in range(MAX_DECODE_ROUNDS):

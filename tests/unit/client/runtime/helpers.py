@@ -61,8 +61,8 @@ class FakeController(Controller):
 
 
 class RunnerEnvironment:
-    def __init__(self):
-        self.clock = VirtualClock()
+    def __init__(self, clock=None):
+        self.clock = clock or VirtualClock()
         self.store = MemoryStore(build_builtin_table(), self.clock)
         self.client = FakeClient()
         self.runners = []

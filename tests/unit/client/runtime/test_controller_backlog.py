@@ -7,6 +7,7 @@ import logging
 import pytest
 
 from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.util.crashes import BackgroundTaskError
 from kube32_sim.apimachinery.util.tasks import yield_to_loop
 from kube32_sim.client import CONFIG_MAPS
@@ -14,6 +15,7 @@ from kube32_sim.client.runtime.apply import apply
 from kube32_sim.client.runtime.controller import Delete, ReconcileResult, Update
 from kube32_sim.client.runtime.lister import StoreLister
 from kube32_sim.storage.objects import StoredObject
+from tests.support.waiting import WAIT_TIMEOUT
 from tests.unit.client.runtime.helpers import GROUP_RESOURCE, FakeClient, FakeController
 
 
@@ -107,17 +109,18 @@ async def test_slow_reconciliation_delays_the_next_one(env, monkeypatch, duratio
         elapsed[0] += duration if key == "d/slow" else 0.001
         return ReconcileResult()
 
-    async def sleep(seconds):
+    async def sleep(clock, seconds):
         pauses.append((len(controller.seen), seconds))
         elapsed[0] += seconds
 
     monkeypatch.setattr(env.clock, "monotonic", lambda: elapsed[0])
-    monkeypatch.setattr(env.clock, "sleep", sleep)
+    monkeypatch.setattr(RealClock, "sleep", sleep)
     for name in ("slow", "x", "y"):
         await env.put(name)
     controller = FakeController(reconcile)
     env.run(controller, None)
-    await env.clock.settle()
+    async with asyncio.timeout(WAIT_TIMEOUT):
+        await env.clock.settle()
     assert (pauses, len(controller.seen)) == ([(1, pause)], 3)
 
 
