@@ -4,6 +4,7 @@ import pytest
 
 from kube32_sim.testing import matching
 
+BOARDS = {"desk", "hall", "shed"}
 LED = {
     "apiVersion": "v1",
     "kind": "Pod",
@@ -19,6 +20,8 @@ def test_pod_leaves_a_board_that_is_cut_off(kube32):
     kube32.apply(LED)
     [pod] = kube32.wait_for("pod/led", "condition=Ready")
     lost = pod["spec"]["nodeName"]
+    for name in BOARDS:
+        kube32.wait_for(f"node/{name}", "condition=Ready")
     kube32.clear_requests()  # A board may report NotReady while it starts.
 
     kube32.fault(lost, "partitioned")
@@ -28,7 +31,7 @@ def test_pod_leaves_a_board_that_is_cut_off(kube32):
 
     kube32.heal(lost)
     kube32.wait_for(f"node/{lost}", "condition=Ready", timeout="10s")
-    for other in {"desk", "hall", "shed"} - {lost}:
+    for other in BOARDS - {lost}:
         assert "NodeNotReady" not in [event["reason"] for event in kube32.events(f"node/{other}")]
         accepted = [each.body for each in kube32.requests(reference=f"node/{other}") if each.code in (200, 201)]
         assert NOT_READY not in accepted  # A board's own report records no Event.

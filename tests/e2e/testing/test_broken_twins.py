@@ -70,6 +70,7 @@ ONLY_READS = "assert {request.verb for request in kube32.requests()}"
 OTHER_BOARD = 'kube32.assert_object("node/esp32-node-01"'
 SAME_POD = 'kube32.assert_object("pod/web", pod)'
 NODE_IS_READY = 'kube32.wait_for("node/desk", "condition=Ready", timeout="10s")'
+STILL_READY = 'kube32.assert_object("node/desk"'
 NO_OWN_REPORT = "assert NOT_READY not in accepted"
 
 CORDON = '{"spec": {"unschedulable": True}}'
@@ -87,6 +88,32 @@ def cordon_healthy_board(api: str) -> str:
         f'healthy.metadata.resource_version = None; {api}.replace_node("esp32-node-01", healthy)'
     )
 
+
+# These two replace the last line of the README's script, which has just reported Ready for the first time.
+REPORT_ONLY_MEMORY_PRESSURE = """while True:
+        time.sleep(5)
+        send("PUT", "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/desk", lease)
+        connection = HTTPConnection(sys.argv[1].removeprefix("http://"))
+        body = json.dumps({"status": {"conditions": [{"type": "MemoryPressure", "status": "False"}]}})
+        connection.request("PATCH", "/api/v1/nodes/desk/status", body, {"Content-Type": "application/merge-patch+json"})
+        assert connection.getresponse().status == 200"""
+
+REPORT_NOT_READY_AFTER_A_MINUTE = f"""for seconds in range(5, 3600, 5):
+        time.sleep(5)
+        send("PUT", "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/desk", lease)
+        if seconds >= 60:
+            send("PATCH", "/api/v1/nodes/desk", {NOT_READY})"""
+
+# This replaces the end of the guide's `cordon_silent_boards`, so that a twin can change both its rule and its period.
+CORDON_LOOP = f"""if datetime.now(UTC) - lease.spec.renew_time > timedelta(minutes=5):
+                client.CoreV1Api().patch_node(lease.metadata.name, {CORDON})
+        time.sleep(30)"""
+
+COUNT_FROM_START = f"""started = globals().setdefault("started", datetime.now(UTC))
+            is_silent = datetime.now(UTC) - lease.spec.renew_time > timedelta(seconds=15)
+            if is_silent and datetime.now(UTC) - started > timedelta(minutes=5):
+                client.CoreV1Api().patch_node(lease.metadata.name, {CORDON})
+        time.sleep(30)"""
 
 DROP_LOST_PODS = """
 @kopf.on.event("nodes")
@@ -133,9 +160,25 @@ TWINS = [
             mistake=f"registers-after-{minutes}-minutes",
             old='send("POST"',
             new=f'time.sleep({minutes} * 60); send("POST"',
-            fails_at=NODE_IS_READY,
+            fails_at='kube32.wait_for("node/desk", "condition=Ready", timeout="1m")',
         )
         for minutes in (9, 15)
+    ),
+    Twin(
+        write_project=write_readme_project,
+        test="test_node_is_ready_until_the_script_is_killed",
+        mistake="erases-ready-with-a-merge-patch",
+        old="time.sleep(5)",
+        new=REPORT_ONLY_MEMORY_PRESSURE,
+        fails_at=STILL_READY,
+    ),
+    Twin(
+        write_project=write_readme_project,
+        test="test_node_is_ready_until_the_script_is_killed",
+        mistake="reports-not-ready-after-a-minute",
+        old="time.sleep(5)",
+        new=REPORT_NOT_READY_AFTER_A_MINUTE,
+        fails_at=STILL_READY,
     ),
     Twin(
         write_project=write_guide_project,
@@ -183,6 +226,30 @@ TWINS = [
         mistake="cordons-after-250-seconds",
         old="timedelta(minutes=5)",
         new="timedelta(seconds=250)",
+        fails_at=ONLY_READS,
+    ),
+    Twin(
+        write_project=write_guide_project,
+        test="test_board_is_cordoned_after_five_silent_minutes",
+        mistake="counts-from-its-own-start",
+        old=CORDON_LOOP,
+        new=COUNT_FROM_START,
+        fails_at=ONLY_READS,
+    ),
+    Twin(
+        write_project=write_guide_project,
+        test="test_board_is_cordoned_after_five_silent_minutes",
+        mistake="cordons-at-once-and-polls-every-five-minutes",
+        old=CORDON_LOOP,
+        new=CORDON_LOOP.replace("minutes=5", "seconds=15").replace("sleep(30)", "sleep(300)"),
+        fails_at=ONLY_READS,
+    ),
+    Twin(
+        write_project=write_guide_project,
+        test="test_board_is_cordoned_after_five_silent_minutes",
+        mistake="cordons-after-four-minutes-and-polls-every-two",
+        old=CORDON_LOOP,
+        new=CORDON_LOOP.replace("minutes=5", "minutes=4").replace("sleep(30)", "sleep(120)"),
         fails_at=ONLY_READS,
     ),
     Twin(
@@ -236,6 +303,15 @@ TWINS = [
         old="time.sleep(min(interval, until_heartbeat))",
         new="time.sleep(3600)",
         fails_at='assert "NodeNotReady" not in',
+    ),
+    Twin(
+        write_project=write_guide_project,
+        test="test_node_fails_when_its_script_is_killed",
+        mistake="reports-not-ready-from-its-30th-second",
+        old='ready = {"type": "Ready", "status": "True", "reason": "KubeletReady"}',
+        new="""uptime = time.monotonic() - vars(self).setdefault("started", time.monotonic())
+        ready = {"type": "Ready", "status": "True" if uptime < 30 else "False"}""",
+        fails_at=STILL_READY,
     ),
     Twin(
         write_project=write_further_guides_project,

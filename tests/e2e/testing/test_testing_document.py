@@ -186,6 +186,11 @@ def test_readme_tests_pass(suite: Suite) -> None:
     suite.run("-pno:asyncio").assert_outcomes(passed=2, warnings=0)
 
 
+def test_readme_passes_a_script_that_needs_15_seconds_to_start(suite: Suite) -> None:
+    write_readme_project(suite, 'send("POST"', 'time.sleep(15); send("POST"')
+    suite.run("-pno:asyncio", "test_kubelet.py").assert_outcomes(passed=1, warnings=0)
+
+
 def test_readme_offers_a_profile_that_runs_large_pods(suite: Suite) -> None:
     [settings] = blocks(Page("README.md").text, "ini")
     suite.settings(settings.replace("# kube32_profile", "kube32_profile"))
@@ -262,6 +267,24 @@ def test_kubelet_guide_fails_a_script_that_renews_too_late(suite: Suite, old: st
 
 def test_aiohttp_kubelet_passes_its_own_test(suite: Suite) -> None:
     suite.run("-pno:asyncio", str(CLONE / "examples/aiohttp_kubelet")).assert_outcomes(passed=1)
+
+
+def test_example_passes_three_boards_that_start_a_second_apart(suite: Suite) -> None:
+    """Each of these boards reports NotReady when it registers, and the first runs the pod before the last has."""
+    shutil.copytree(CLONE / "examples/aiohttp_kubelet", suite.home, dirs_exist_ok=True)
+    shutil.copy(CLONE / "examples/esp32_kubelet.py", suite.home)
+    suite.write(
+        three_boards="""
+        import sys, threading, time
+        from esp32_kubelet import Kubelet
+
+        for name in ("desk", "hall", "shed"):
+            board = Kubelet(sys.argv[1].removeprefix("http://"), name)
+            threading.Thread(target=board.run, kwargs={"interval": 1}).start()
+            time.sleep(1)
+        """
+    )
+    suite.run("-pno:asyncio").assert_outcomes(passed=1, warnings=0)
 
 
 def test_command_of_kind_guide_provides_a_cluster(suite: Suite) -> None:
