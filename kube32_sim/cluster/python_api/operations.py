@@ -207,14 +207,15 @@ class ClusterOperations:
         manifests = tuple(load_objects(obj, self.engine.registry.table))
         if len(manifests) != 1:
             raise UsageValueError(f"create() takes one object, not {len(manifests)}; call it for each, or use apply()")
-        manifest = manifests[0]
+        body = orjson.dumps(manifests[0])
+        manifest = orjson.loads(body)  # The in-process client takes only JSON values, and no dates or enums.
         resource_type = self._resolve_resource_type(manifest)
         target_namespace = self._resolve_namespace(manifest, namespace)
         name = (manifest.get("metadata") or {}).get("name")
         self._note_write(resource_type, target_namespace, name)
         self._check_strict("create", resource_type, manifest)
         # The in-process client would drop unknown fields without an error.
-        bodies.decode_body(orjson.dumps(manifest), "application/json", resource_type, field_validation.STRICT)
+        bodies.decode_body(body, "application/json", resource_type, field_validation.STRICT)
         await self._wait_until_idle()
         resource = Reference(resource_type, target_namespace, "").resource
         # Hold the warnings back, because a generated name is known only once the object exists.

@@ -12,6 +12,7 @@ import traceback
 from collections.abc import Iterator
 from dataclasses import replace
 from datetime import UTC, datetime
+from enum import Enum
 from pathlib import Path
 
 import pytest
@@ -111,6 +112,26 @@ def test_create_rejects_unknown_field_of_custom_resource(cluster: Kube32) -> Non
     with pytest.raises(ApiError, match=r'unknown field "metadata.lables"'):
         cluster.create(custom_object("one", metadata={"lables": {"a": "b"}}))
     assert cluster.list("widgets") == []
+
+
+class Color(Enum):
+    RED = "red"
+
+
+@pytest.mark.parametrize("method", ["create", "apply"])
+def test_date_and_enum_are_sent_as_json(cluster: Kube32, method: str) -> None:
+    spec = {"holderIdentity": Color.RED, "renewTime": datetime(2026, 1, 2, 3, 4, 5, 6, tzinfo=UTC)}
+    lease = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": "one"}, "spec": spec}
+    getattr(cluster, method)(lease)
+    assert cluster.get("lease/one")["spec"] == {"holderIdentity": "red", "renewTime": "2026-01-02T03:04:05.000006Z"}
+
+
+@pytest.mark.parametrize("method", ["create", "apply"])
+def test_date_and_enum_of_custom_resource_are_sent_as_json(cluster: Kube32, method: str) -> None:
+    schema = object_schema(spec=object_schema(color={"type": "string"}, due={"type": "string", "format": "date-time"}))
+    cluster.apply(definition_manifest("widgets", "Widget", version(schema=schema)))
+    getattr(cluster, method)(custom_object("one", spec={"color": Color.RED, "due": datetime(2026, 1, 2, tzinfo=UTC)}))
+    assert cluster.get("widget/one")["spec"] == {"color": "red", "due": "2026-01-02T00:00:00+00:00"}
 
 
 def test_create_accepts_preserved_fields_of_custom_resource_that_was_read_back(cluster: Kube32) -> None:
