@@ -52,6 +52,7 @@ if TYPE_CHECKING:
     from kube32_sim.cluster.python_api import Kube32
 
 NAME = FIXTURE
+_PUBLIC_FIXTURES = (FIXTURE, SESSION_FIXTURE, TEMPLATE_FIXTURE, f"{FIXTURE}_factory")
 _FAILURE = pytest.StashKey[str]()  # the text of a failed test's report
 _HAS_USED_MARKERS = pytest.StashKey[bool]()
 _IS_WATCHED = pytest.StashKey[bool]()  # for requests to the session's cluster
@@ -197,6 +198,8 @@ def _warn_about_ignored_parameters(item: pytest.Item) -> None:
     if not isinstance(item, pytest.Function) or not hasattr(item, "callspec"):
         return
     for name, value in item.callspec.params.items():
+        if name not in _PUBLIC_FIXTURES:
+            continue  # A project that does not use our fixtures must not depend on the private name below.
         # pytest has no public way to find a fixture's definitions. The last one is the closest to the test.
         definitions = item._fixtureinfo.name2fixturedefs.get(name, ())
         is_ours = bool(definitions) and definitions[-1].func.__module__ == __name__

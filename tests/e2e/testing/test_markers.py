@@ -114,3 +114,32 @@ def test_only_parameters_that_our_fixtures_ignore_get_a_warning(suite: Suite) ->
             "*test_ignored.py:*: the kube32_session fixture ignores *",
         ]
     )
+
+
+WITHOUT_FIXTURE_INFO = """
+import pytest
+
+@pytest.hookimpl(hookwrapper=True, tryfirst=True)
+def pytest_runtest_makereport(item):
+    # pytest itself still needs the attribute, so it is missing only while the plugins make a report.
+    with pytest.MonkeyPatch.context() as patch:
+        patch.delattr(item, "_fixtureinfo")
+        yield
+"""
+
+
+def test_project_without_our_fixtures_needs_no_private_name_of_pytest(suite: Suite) -> None:
+    suite.write(
+        conftest=WITHOUT_FIXTURE_INFO,
+        test_it="""
+        import pytest
+
+        @pytest.fixture
+        def board(request):
+            return request.param
+
+        @pytest.mark.parametrize(("number", "board", "kube32_version"), [(1, "esp32", "0.3")], indirect=["board"])
+        def test_it(number, board, kube32_version): ...
+        """,
+    )
+    suite.run().assert_outcomes(passed=1, warnings=0)
