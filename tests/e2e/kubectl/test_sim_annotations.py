@@ -21,7 +21,7 @@ def test_misspelled_annotation_produces_warning_and_event(kubectl):
 def test_pod_that_never_completes_produces_warning(kubectl):
     """Without the warning, a command such as `kubectl wait` would hang with no explanation."""
     warning = (
-        "Warning: the containers run until the pod is deleted; "
+        "Warning: on a simulated node, the containers run until the pod is deleted; "
         "to end them, use a ContainerBehavior or sim.kube32.io/run-seconds\n"
     )
     assert kubectl.run("run", "p", "--image=i", "--restart=Never").stderr == warning

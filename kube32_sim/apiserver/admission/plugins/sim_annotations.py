@@ -71,6 +71,7 @@ def collect_completion_warnings(pod: JsonObject, context: WriteContext, config: 
         has_duration = behavior is not None and behavior.get_run(0).duration is not None
         if not (has_duration or container.get("stdinOnce") or config.may_exit_by_itself(pod, container, behavior)):
             return [
-                f"the containers run until the pod is deleted; to end them, use a ContainerBehavior or {RUN_SECONDS}"
+                "on a simulated node, the containers run until the pod is deleted; "
+                f"to end them, use a ContainerBehavior or {RUN_SECONDS}"
             ]
     return []

@@ -333,7 +333,8 @@ def test_advised_image_pattern_fails_only_its_own_version(cluster: Kube32) -> No
 def test_warning_from_create_names_the_object(cluster: Kube32, metadata: dict[str, str]) -> None:
     created = cluster.create(named_pod("web", restartPolicy="Never") | {"metadata": metadata})
     (warning,) = pop_warnings(cluster)
-    assert warning.startswith(f"pod/{created['metadata']['name']}: the containers run until the pod is deleted")
+    name = created["metadata"]["name"]
+    assert warning.startswith(f"pod/{name}: on a simulated node, the containers run until the pod is deleted")
 
 
 def test_create_that_fails_still_gives_its_warning(cluster: Kube32) -> None:

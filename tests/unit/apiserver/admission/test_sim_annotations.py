@@ -60,7 +60,8 @@ def test_pod_template_annotations_are_validated(group_resource: tuple[str, str])
 
 
 POD_WARNING = (
-    f"the containers run until the pod is deleted; to end them, use a ContainerBehavior or {PREFIX}run-seconds"
+    "on a simulated node, the containers run until the pod is deleted; "
+    f"to end them, use a ContainerBehavior or {PREFIX}run-seconds"
 )
 
 
