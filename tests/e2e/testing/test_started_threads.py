@@ -208,6 +208,70 @@ def test_correct_worker_that_a_fixture_dismisses_late_gets_no_warning(shared: Su
     shared.run(timeout=TIME_LIMIT).assert_outcomes(passed=10, warnings=0)
 
 
+CONTROLLER_WITH_SENTINELS = """
+    import queue, time
+    from concurrent.futures import ThreadPoolExecutor
+    from kubernetes import client, config
+
+    work = queue.Queue()
+
+    def handle(name):
+        client.CoreV1Api().read_namespaced_secret(name, "default")
+
+    class Controller:
+        def take_work(self):
+            while (name := work.get()) is not None:
+                handle(name)
+                work.task_done()
+            work.task_done()
+
+        def run(self):
+            config.load_kube_config()
+            self.job = ThreadPoolExecutor(1).submit(self.take_work)
+            while True:
+                time.sleep(60)
+                work.put("kept")
+
+        def stop(self):
+            work.put(None)
+            work.join()
+            self.job.result()
+"""
+
+
+def test_fixture_that_starts_a_function_can_dismiss_its_jobs_with_sentinels(shared: Suite) -> None:
+    """The reference and Troubleshooting recommend this. If the tests called `start`, the first teardown would hang."""
+    shared.write(
+        app=CONTROLLER_WITH_SENTINELS,
+        test_it="""
+        import pytest, app
+
+        @pytest.fixture
+        def controller(kube32):
+            kube32.create({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "kept"}})
+            controller = app.Controller()
+            kube32.start(controller.run)
+            yield controller
+            controller.stop()
+
+        @pytest.mark.parametrize("number", [1, 2])
+        def test_correct_program(kube32, controller, number):
+            kube32.advance("90s")
+            assert len(kube32.requests("get", "secret/kept")) == 1
+
+        # A leftover sentinel would end this program's job before its mistake, and so let the test pass.
+        def test_broken_program(kube32, controller, monkeypatch):
+            delete = lambda name: app.client.CoreV1Api().delete_namespaced_secret(name, "default")
+            monkeypatch.setattr(app, "handle", delete)
+            kube32.advance("90s")
+            assert kube32.list("secrets")
+        """,
+    )
+    result = shared.run(timeout=TIME_LIMIT)
+    result.assert_outcomes(passed=2, failed=1, warnings=0)
+    result.stdout.fnmatch_lines(['> *assert kube32.list("secrets")', "FAILED *test_broken_program*"])
+
+
 def test_spared_thread_that_blocks_on_a_pipe_does_not_delay_each_later_test(shared: Suite) -> None:
     shared.write(
         test_it=f"""
