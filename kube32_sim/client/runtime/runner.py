@@ -437,11 +437,13 @@ class ControllerRunner:
         Otherwise, a stream of changes to a large set of pods would trigger one reconciliation per event loop iteration.
 
         The task counts as busy during the pause, because its pending key keeps the cluster from being settled. So it
-        must not sleep on the cluster's clock, which an advance holds until no task is busy.
+        must not sleep on the cluster's clock, which an advance holds until no task is busy. It sleeps on a
+        separate clock instead, which has its own task counter and so leaves the task busy on the cluster's.
         """
         if (remaining := self._paused_until - self._clock.monotonic()) > 0:
-            self._paused_until = 0.0  # If the cluster's clock stands still, each later key would pause again.
-            await RealClock().sleep(min(remaining, MAX_PAUSE_SECONDS))  # The host's date may have been set back.
+            self._paused_until = 0.0  # Otherwise, each later key would pause too while the cluster's clock is held.
+            # Limit the pause again, in case the host's date has been set back since the reconciliation.
+            await RealClock().sleep(min(remaining, MAX_PAUSE_SECONDS))
 
     async def _prepare(self, key: str) -> None:
         for _round in range(MAX_DECODE_ROUNDS):
