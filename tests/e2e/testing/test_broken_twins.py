@@ -54,6 +54,7 @@ class Twin:
     """A mistake in a shown program, and the line of a shown test that must notice it.
 
     Attributes:
+        test: The test's name. That of a parametrized test ends with the case that must fail, in brackets.
         old: Text that occurs once in the project's Python files. The mistake replaces it with `new`.
         fails_at: The beginning of the statement that must fail.
     """
@@ -65,6 +66,9 @@ class Twin:
     new: str
     fails_at: str
 
+
+FAULT_AT_START = "test_board_is_cordoned_after_five_silent_minutes[0s]"
+LATER_FAULT = "test_board_is_cordoned_after_five_silent_minutes[6m]"
 
 ONLY_READS = "assert {request.verb for request in kube32.requests()}"
 OTHER_BOARD = 'kube32.assert_object("node/esp32-node-01"'
@@ -113,6 +117,15 @@ COUNT_FROM_START = f"""started = globals().setdefault("started", datetime.now(UT
             is_silent = datetime.now(UTC) - lease.spec.renew_time > timedelta(seconds=15)
             if is_silent and datetime.now(UTC) - started > timedelta(minutes=5):
                 client.CoreV1Api().patch_node(lease.metadata.name, {CORDON})
+        time.sleep(30)"""
+
+# The mistake is the default of 0, for a board that the program has not seen renew its Lease.
+COUNT_FROM_SEEN_RENEWAL = f"""name, renewed = lease.metadata.name, lease.spec.renew_time
+            first, last_seen = globals().setdefault("first", {{}}), globals().setdefault("last_seen", {{}})
+            if first.setdefault(name, renewed) != renewed:
+                last_seen[name] = renewed.timestamp()
+            if time.time() - renewed.timestamp() > 15 and time.time() - last_seen.get(name, 0) > 300:
+                client.CoreV1Api().patch_node(name, {CORDON})
         time.sleep(30)"""
 
 DROP_LOST_PODS = """
@@ -206,7 +219,7 @@ TWINS = [
     ),
     Twin(
         write_project=write_guide_project,
-        test="test_board_is_cordoned_after_five_silent_minutes",
+        test=FAULT_AT_START,
         mistake="cordons-a-healthy-board",
         old="time.sleep(30)",
         new=f"{cordon_healthy_board('client.CoreV1Api()')}; time.sleep(30)",
@@ -214,7 +227,7 @@ TWINS = [
     ),
     Twin(
         write_project=write_guide_project,
-        test="test_board_is_cordoned_after_five_silent_minutes",
+        test=FAULT_AT_START,
         mistake="cordons-all-boards",
         old=f"client.CoreV1Api().patch_node(lease.metadata.name, {CORDON})",
         new=cordon_all_boards("client.CoreV1Api()"),
@@ -222,7 +235,7 @@ TWINS = [
     ),
     Twin(
         write_project=write_guide_project,
-        test="test_board_is_cordoned_after_five_silent_minutes",
+        test=FAULT_AT_START,
         mistake="cordons-after-250-seconds",
         old="timedelta(minutes=5)",
         new="timedelta(seconds=250)",
@@ -230,7 +243,15 @@ TWINS = [
     ),
     Twin(
         write_project=write_guide_project,
-        test="test_board_is_cordoned_after_five_silent_minutes",
+        test=FAULT_AT_START,
+        mistake="cordons-at-once-unless-it-has-seen-a-renewal",
+        old=CORDON_LOOP,
+        new=COUNT_FROM_SEEN_RENEWAL,
+        fails_at=ONLY_READS,
+    ),
+    Twin(
+        write_project=write_guide_project,
+        test=LATER_FAULT,
         mistake="counts-from-its-own-start",
         old=CORDON_LOOP,
         new=COUNT_FROM_START,
@@ -238,7 +259,7 @@ TWINS = [
     ),
     Twin(
         write_project=write_guide_project,
-        test="test_board_is_cordoned_after_five_silent_minutes",
+        test=LATER_FAULT,
         mistake="cordons-at-once-and-polls-every-five-minutes",
         old=CORDON_LOOP,
         new=CORDON_LOOP.replace("minutes=5", "seconds=15").replace("sleep(30)", "sleep(300)"),
@@ -246,7 +267,7 @@ TWINS = [
     ),
     Twin(
         write_project=write_guide_project,
-        test="test_board_is_cordoned_after_five_silent_minutes",
+        test=LATER_FAULT,
         mistake="cordons-after-four-minutes-and-polls-every-two",
         old=CORDON_LOOP,
         new=CORDON_LOOP.replace("minutes=5", "minutes=4").replace("sleep(30)", "sleep(120)"),
@@ -379,7 +400,8 @@ def break_program(project: Path, twin: Twin) -> None:
 
 def find_node_id(project: Path, test: str) -> str:
     """Name the test's file too, so that pytest does not import the clients that the other files use."""
-    [path] = (path for path in project.rglob("test_*.py") if f"def {test}(" in path.read_text(encoding="utf-8"))
+    function, _, _ = test.partition("[")
+    [path] = (path for path in project.rglob("test_*.py") if f"def {function}(" in path.read_text(encoding="utf-8"))
     return f"{path}::{test}"
 
 

@@ -30,7 +30,7 @@ EXAMPLES = CLONE / "examples/testing"
 
 def test_guide_code_blocks_pass(suite: Suite) -> None:
     write_guide_project(suite)
-    suite.run().assert_outcomes(passed=10, warnings=0)
+    suite.run().assert_outcomes(passed=11, warnings=0)
 
 
 def test_async_test_of_the_guide_passes_with_kubernetes_asyncio(suite: Suite) -> None:
