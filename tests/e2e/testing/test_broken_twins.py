@@ -54,7 +54,7 @@ class Twin:
     """A mistake in a shown program, and the line of a shown test that must notice it.
 
     Attributes:
-        test: The test's name. That of a parametrized test ends with the case that must fail, in brackets.
+        test: The test's name. For a parametrized test, add the case that must fail, in brackets.
         old: Text that occurs once in the project's Python files. The mistake replaces it with `new`.
         fails_at: The beginning of the statement that must fail.
     """
