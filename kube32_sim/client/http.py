@@ -2,7 +2,8 @@
 
 The connection pool is unlimited, because every watch holds a connection.
 
-Users often have a production cluster in their kubeconfig, so the client writes only to a simulator or to kube32.
+Users often have a production cluster in their kubeconfig, so the client writes only to kube32-sim. That
+excludes real kube32 boards, and kube32's own host simulator, which reports the same version as they do.
 """
 
 from __future__ import annotations
@@ -11,7 +12,6 @@ import asyncio
 import base64
 import io
 import logging
-import re
 import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import asynccontextmanager
@@ -37,18 +37,17 @@ from kube32_sim.apis.sim import VERSION as SIM_API_VERSION
 from kube32_sim.client import PATCHES, ListResult, Resource, UnreachableError, WatchEvent
 from kube32_sim.client.exec_credentials import Credential, ExecPluginError
 from kube32_sim.client.kubeconfig import Access
-from kube32_sim.version import VERSION
+from kube32_sim.version import SIM_VERSION_SUFFIX, VERSION
 
 log = logging.getLogger(__name__)
 
 LARGE_BODY_BYTES = 1 << 20
 _SIM_API_PREFIX = f"/apis/{GROUP}/{SIM_API_VERSION}/"
 STREAM_TIMEOUT = aiohttp.ClientTimeout(total=None, connect=10)
-_OWN_VERSION = re.compile(r"[-+]kube32\b")  # as in `v1.36.0+kube32-sim` and `v1.33.0-kube32`
 
 
 class ForeignServerError(UnreachableError):
-    """A write was not sent, because the server is neither a simulator nor kube32."""
+    """A write was not sent, because the server is not kube32-sim."""
 
 
 class _CheckingConnector(aiohttp.TCPConnector):
@@ -110,7 +109,9 @@ class HttpClient:
         self._watches: set[aiohttp.ClientResponse] = set()
         self._log_reachability = log_reachability
         self._outage_errors: set[type[Exception]] = set()  # the kinds that were logged since the last response
-        headers = {"User-Agent": f"{program}/{VERSION} (kube32-sim)", "Accept": JSON}
+        # A strict simulator reports a board's version to clients that it does not recognize as ours, and we would
+        # then refuse to write to it. A proxy may replace the User-Agent, so a second header identifies this client too.
+        headers = {"User-Agent": f"{program}/{VERSION} (kube32-sim)", "Sim-Kube32-Client": program, "Accept": JSON}
         if access.token:
             headers["Authorization"] = f"Bearer {access.token}"
         elif access.username:
@@ -315,10 +316,10 @@ class HttpClient:
             if error.code != 404:
                 raise
             version = None
-        if not _OWN_VERSION.search(str(version)):
+        if not str(version).endswith(SIM_VERSION_SUFFIX):
             evidence = f"its version is {version!r:.60}" if version else "it reports no version"
             refusal = ForeignServerError(
-                f"refusing to write to {self._base}, which is neither kube32-sim nor kube32 ({evidence}); "
+                f"refusing to write to {self._base}, which is not kube32-sim ({evidence}); "
                 "select a simulator with --kubeconfig or --server"
             )
             self._on_foreign_server(refusal)

@@ -161,7 +161,7 @@ async def run_kubelets(
     """Run kubelets over HTTP until cancelled, retrying and failing over among the replicas in `servers`.
 
     Raises:
-        CommandError: A server is neither a simulator nor kube32, and `allow_real_cluster` is not set.
+        CommandError: A server is not kube32-sim, and `allow_real_cluster` is not set.
     """
     clock = RealClock()
     runtime = ContainerRuntime(clock, LogStore())

@@ -45,8 +45,8 @@ def add_parser(commands: Commands) -> None:
     parser.add_argument(
         "--allow-real-cluster",
         action="store_true",
-        help="Join a server that is neither kube32-sim nor kube32. The nodes overwrite any Node of the same name, and "
-        "report pods as running or completed without running them.",
+        help="Join a server other than this simulator, such as real kube32 boards or Kubernetes. The nodes overwrite "
+        "any Node of the same name, and report pods as running or completed without running them.",
     )
     board = SERVE_OPTIONS["board"]._replace(default_text="generic, or linux with --profile kubernetes")
     add_flag(parser, "board", board)

@@ -22,10 +22,10 @@ from kube32_sim.apis import sim
 from kube32_sim.client import CLOCKS, ENDPOINT_SLICES, ENDPOINTS, Resource, UnreachableError
 from kube32_sim.client.http import build_path
 from kube32_sim.options.profiles import choose_profile
+from kube32_sim.version import SIM_VERSION_SUFFIX
 
 PAGE_SIZE = 500
 MAX_ATTEMPTS = 3  # a save restarts if the server compacts its revision
-_SIM_VERSION_SUFFIX = "+kube32-sim"
 _REQUIRED_VERBS = frozenset(("list", "watch"))  # resources without watch are computed, not stored
 _ALIASED_RESOURCES = frozenset((("events.k8s.io", "events"),))  # also served by another group
 _COMPUTED_RESOURCES = (ENDPOINTS, ENDPOINT_SLICES)
@@ -106,7 +106,7 @@ class SnapshotSaver:
             **_get_time_and_profile(clock),
             "server": version,
             "resourceVersion": revision,
-            "foreign": _SIM_VERSION_SUFFIX not in version,
+            "foreign": SIM_VERSION_SUFFIX not in version,
             "complete": not (self._excluded or self._left_out),
         }
         if self._left_out:
@@ -144,7 +144,7 @@ class SnapshotSaver:
         try:
             return await self._client.request("GET", build_path(CLOCKS, name="cluster"))
         except ApiError as error:
-            if _SIM_VERSION_SUFFIX in server_version and error.code not in (403, 404):
+            if SIM_VERSION_SUFFIX in server_version and error.code not in (403, 404):
                 raise
             return None
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -62,7 +63,7 @@ def test_command_reports_cluster_without_sim_api(
     """An API server returns this response for a group that it does not serve."""
     server.response = 404, b"404 page not found\n"  # type: ignore[attr-defined]
     line = run_failing_command(command, server, tmp_path / "x", run_cli)
-    assert ("it is not kube32-sim, or " if command in READ_FIRST else "neither kube32-sim nor kube32") in line
+    assert ("it is not kube32-sim, or " if command in READ_FIRST else "which is not kube32-sim (") in line
 
 
 @pytest.mark.parametrize("command", [*READ_FIRST, *WRITE_FIRST, "snapshot save FILE", "preview --explain x"])
@@ -76,16 +77,17 @@ def test_command_reports_non_kubernetes_json_response(
     assert "the response " in line
 
 
+@pytest.mark.parametrize("version", ["v1.34.3", "v1.33.0-kube32"])
 @pytest.mark.parametrize(
     "command", ["why pod/x", "clock advance 1s", "faults clear", "snapshot load FILE", "snapshot load --dry-run FILE"]
 )
 def test_command_sends_no_write_to_a_real_cluster(
-    command: str, server: ThreadingHTTPServer, tmp_path: Path, run_cli: RunCommand
+    command: str, version: str, server: ThreadingHTTPServer, tmp_path: Path, run_cli: RunCommand
 ) -> None:
-    server.response = 200, b'{"gitVersion": "v1.34.3"}'  # type: ignore[attr-defined]
+    server.response = 200, json.dumps({"gitVersion": version}).encode()  # type: ignore[attr-defined]
     (file := tmp_path / "objects.json").write_text('{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"a"}}')
     arguments = [str(file) if word == "FILE" else word for word in command.split()]
     result = run_cli(*arguments, "--server", f"http://127.0.0.1:{server.server_port}")
     assert result.exit_code == 1
-    assert "neither kube32-sim nor kube32 (its version is 'v1.34.3')" in result.stderr
+    assert f"which is not kube32-sim (its version is '{version}')" in result.stderr
     assert server.methods == {"GET"}  # type: ignore[attr-defined]

@@ -1,4 +1,4 @@
-"""Test that the HTTP client and the kubelets write only to a simulator or to kube32."""
+"""Test that the HTTP client and the kubelets write only to kube32-sim."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -18,7 +18,8 @@ from kube32_sim.options import CommandError, ServeOptions
 from tests.support.ports import reserve_port
 from tests.support.waiting import WAIT_TIMEOUT, until
 
-REAL_VERSION = "v1.34.3"
+KUBERNETES_VERSION = "v1.34.3"
+BOARD_VERSION = "v1.33.0-kube32"
 HEARTBEAT = ServeOptions().heartbeat
 
 
@@ -51,19 +52,33 @@ def access(port: int) -> Access:
     return Access(f"http://127.0.0.1:{port}")
 
 
-@pytest.mark.parametrize("version", ["v1.36.0+kube32-sim", "v1.33.0-kube32"])
+@pytest.fixture(params=[KUBERNETES_VERSION, BOARD_VERSION])
+def real_version(request: pytest.FixtureRequest) -> str:
+    return request.param
+
+
 async def test_client_stops_writing_when_a_real_cluster_takes_over_the_address(
-    port: int, access: Access, version: str
+    port: int, access: Access, real_version: str
 ) -> None:
     async with HttpClient(access) as client:
-        async with running_server(port, version) as writes:
+        async with running_server(port, "v1.36.0+kube32-sim") as writes:
             await client.create(NODES, "", {})
             assert writes.qsize() == 1
-        async with running_server(port, REAL_VERSION) as writes:
+        async with running_server(port, real_version) as writes:
             await client.request("GET", "/version")  # The write reuses this connection.
             with pytest.raises(ForeignServerError):
                 await client.create(NODES, "", {})
             assert writes.empty()
+
+
+@pytest.mark.parametrize("version", ["v1.33.0-kube32-sim", "v1.33.0+kube32", "v1.36.0+kube32-simulator"])
+async def test_client_does_not_write_to_a_server_whose_version_only_resembles_ours(
+    port: int, access: Access, version: str
+) -> None:
+    async with running_server(port, version) as writes, HttpClient(access) as client:
+        with pytest.raises(ForeignServerError):
+            await client.create(NODES, "", {})
+        assert writes.empty()
 
 
 @pytest.mark.parametrize("code", [403, 503])
@@ -78,28 +93,28 @@ async def test_client_does_not_write_to_a_server_that_withholds_its_version(
 
 @pytest.mark.parametrize("has_replica", [False, True])
 async def test_kubelet_exits_before_its_first_write_to_a_real_cluster(
-    port: int, access: Access, has_replica: bool
+    port: int, access: Access, real_version: str, has_replica: bool
 ) -> None:
     servers = [Access(f"http://127.0.0.1:{reserve_port()}"), access] if has_replica else [access]
-    async with running_server(port, REAL_VERSION) as writes, asyncio.timeout(WAIT_TIMEOUT):
+    async with running_server(port, real_version) as writes, asyncio.timeout(WAIT_TIMEOUT):
         with pytest.raises(CommandError, match="--allow-real-cluster"):
             await run_kubelets(servers, ["a", "b"], "generic", HEARTBEAT)
         assert writes.empty()
 
 
 async def test_kubelet_refuses_a_real_cluster_that_starts_later(
-    port: int, access: Access, caplog: pytest.LogCaptureFixture
+    port: int, access: Access, real_version: str, caplog: pytest.LogCaptureFixture
 ) -> None:
     kubelets = asyncio.create_task(run_kubelets([access], ["a"], "generic", HEARTBEAT))
     await asyncio.to_thread(until, lambda: "is unreachable" in caplog.text, "the first attempt has failed")
-    async with running_server(port, REAL_VERSION) as writes, asyncio.timeout(WAIT_TIMEOUT):
+    async with running_server(port, real_version) as writes, asyncio.timeout(WAIT_TIMEOUT):
         with pytest.raises(CommandError, match="--allow-real-cluster"):
             await kubelets
         assert writes.empty()
 
 
-async def test_kubelet_joins_a_real_cluster_if_allowed(port: int, access: Access) -> None:
-    async with running_server(port, REAL_VERSION) as writes, asyncio.timeout(WAIT_TIMEOUT):
+async def test_kubelet_joins_a_real_cluster_if_allowed(port: int, access: Access, real_version: str) -> None:
+    async with running_server(port, real_version) as writes, asyncio.timeout(WAIT_TIMEOUT):
         kubelets = asyncio.create_task(run_kubelets([access], ["a"], "generic", HEARTBEAT, allow_real_cluster=True))
         assert await writes.get() == "/api/v1/nodes"
         await cancel_and_wait(kubelets)
