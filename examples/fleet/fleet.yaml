@@ -4,6 +4,7 @@
 # Try:
 #   python3 run.py serve --nodes examples/fleet/fleet.yaml
 #                                                   Starts these boards instead of the default ones.
+#   export KUBECONFIG=~/.kube/kube32-sim            In a second terminal.
 #   kubectl get nodes -L kube32.io/board,zone
 #   kubectl get devices                             Six air sensors, a scale and a card reader.
 #   python3 run.py preview --nodes examples/fleet/fleet.yaml -f manifests/blinky.yaml

@@ -16,6 +16,15 @@ from tests.support.programs import DEFAULT_KUBECTL, HELM, SINGLE_THREADED
 from tests.support.servers import CLONE, command_environment
 from tests.support.waiting import WAIT_TIMEOUT
 
+DOCUMENTS = sorted(
+    [
+        *CLONE.glob("*.md"),
+        *CLONE.glob("docs/**/*.md"),
+        *CLONE.glob("benchmarks/*.md"),
+        CLONE / "controllers/README.md",
+    ]
+)
+
 UPDATE = os.environ.get("UPDATE_DOCS") == "1"
 UPDATE_HINT = "if the change is intended, run this test again with UPDATE_DOCS=1"
 

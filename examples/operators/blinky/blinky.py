@@ -1,5 +1,6 @@
 """A kopf operator that runs a Deployment for each Blinky and scales it down before deletion.
 
+    export KUBECONFIG=~/.kube/kube32-sim
     kopf run --standalone --namespace default examples/operators/blinky/blinky.py
 
 The official client writes the Deployments and the daemon's status; kopf handles everything else.

@@ -1,4 +1,7 @@
-# A peering object and permission to update it. Apply peering-crd.yaml first, then give each replica a priority:
+# A peering object and permission to update it. Apply the CRDs first, and give each replica a priority:
+# export KUBECONFIG=~/.kube/kube32-sim
+# kubectl apply -f examples/operators/blinky/crd.yaml -f examples/operators/blinky/peering-crd.yaml
+# kubectl apply -f examples/operators/blinky/peering.yaml
 # kopf run --namespace default --peering blinky --priority 1 examples/operators/blinky/blinky.py
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role

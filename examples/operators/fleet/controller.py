@@ -1,5 +1,6 @@
 """A leader-elected controller, built on the official client, that runs Deployments for Fleets.
 
+    export KUBECONFIG=~/.kube/kube32-sim
     python examples/operators/fleet/controller.py --identity a --namespace default
 
 Each Fleet owns a ConfigMap that lists its groups and one Deployment per group. The controller writes them with

@@ -1,5 +1,6 @@
 """Admission webhooks built with kopf that mutate and validate Blinkies.
 
+    export KUBECONFIG=~/.kube/kube32-sim
     kopf run --standalone --namespace default examples/operators/guard/kopf_guard.py
 
 kopf runs the server, writes both webhook configurations and empties them on exit. It needs a certificate unless

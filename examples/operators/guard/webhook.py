@@ -1,5 +1,6 @@
 """Admission webhooks without a framework: an HTTPS server that handles AdmissionReviews.
 
+    export KUBECONFIG=~/.kube/kube32-sim
     python examples/operators/guard/webhook.py
 
 The webhooks add a default memory request and reject images that are untagged or tagged `latest`. The server generates a

@@ -20,18 +20,10 @@ from kube32_sim.kubelet.runtime.local.rules import parse_rule
 from kube32_sim.scheduler.kubernetes.config import parse_scheduler_config
 from kube32_sim.testing import matching
 from kube32_sim.version import KUBERNETES_RELEASE
-from tests.support.documents import Page, blocks, run, user_environment
+from tests.support.documents import DOCUMENTS, Page, blocks, run, user_environment
 from tests.support.http import Http
 from tests.support.servers import CLONE
 
-DOCUMENTS = sorted(
-    [
-        *CLONE.glob("*.md"),
-        *CLONE.glob("docs/**/*.md"),
-        *CLONE.glob("benchmarks/*.md"),
-        CLONE / "controllers/README.md",
-    ]
-)
 GENERATED_PAGES = {"commands", "python-api"}
 PAGES_WHOSE_PYTHON_RUNS = {
     "README",
