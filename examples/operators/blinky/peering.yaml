@@ -1,7 +1,10 @@
-# A peering object and permission to update it. Apply the CRDs first, and give each replica a priority:
+# A peering object and permission to update it. Apply it after the CRDs:
 # export KUBECONFIG=~/.kube/kube32-sim
 # kubectl apply -f examples/operators/blinky/crd.yaml -f examples/operators/blinky/peering-crd.yaml
 # kubectl apply -f examples/operators/blinky/peering.yaml
+#
+# Then start each replica in its own terminal, with a different priority. The highest one is active:
+# export KUBECONFIG=~/.kube/kube32-sim
 # kopf run --namespace default --peering blinky --priority 1 examples/operators/blinky/blinky.py
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
