@@ -44,7 +44,7 @@ def find_unselected_commands(lines: list[tuple[str, bool]]) -> list[str]:
     return found
 
 
-def check_page(text: str) -> list[str]:
+def find_in_page(text: str) -> list[str]:
     """Return the lines in a page's fenced blocks, of any language, that would reach the reader's own cluster."""
     lines, is_code = [], False
     for line in text.splitlines():
@@ -54,13 +54,13 @@ def check_page(text: str) -> list[str]:
     return find_unselected_commands(lines)
 
 
-def check_example(text: str) -> list[str]:
+def find_in_example(text: str) -> list[str]:
     """Return the lines of an example that begin with a command which would reach the reader's own cluster."""
     return find_unselected_commands([(line, bool(CLIENT.match(line.lstrip("# ")))) for line in text.splitlines()])
 
 
 def test_pages_select_the_simulator_first() -> None:
-    found = {path.relative_to(CLONE).as_posix(): check_page(Page(path).text) for path in DOCUMENTS}
+    found = {path.relative_to(CLONE).as_posix(): find_in_page(Page(path).text) for path in DOCUMENTS}
     # This page says to run its one command against the real cluster.
     (for_real_cluster,) = found.pop("docs/reference/firmware.md")
     assert for_real_cluster.startswith("kubectl get nodes ")
@@ -68,10 +68,10 @@ def test_pages_select_the_simulator_first() -> None:
 
 
 def test_examples_select_the_simulator_first() -> None:
-    # The comments in manifests/ are left out, because they act on the cluster to which the reader has applied the file.
+    # The comments in manifests/ are left out, because they are for a reader who has just applied the file.
     paths = [*CLONE.glob("examples/**/*.py"), *CLONE.glob("examples/**/*.yaml")]
     assert len(paths) > 50
-    found = {path.relative_to(CLONE).as_posix(): check_example(Page(path).text) for path in paths}
+    found = {path.relative_to(CLONE).as_posix(): find_in_example(Page(path).text) for path in paths}
     assert {file: lines for file, lines in found.items() if lines} == {}, f"put `{EXPORT}` above the command"
 
 
@@ -92,9 +92,16 @@ def test_examples_select_the_simulator_first() -> None:
 )
 def test_command_is_found_only_before_the_selection(command: str) -> None:
     block = f"- A step:\n\n  ```sh\n  {command}\n  ```\n"
-    assert check_page(f"{block}Run `{EXPORT}`.\n") == [command]
-    assert check_page(f"Run `{EXPORT}`.\n{block}") == []
+    assert find_in_page(f"{block}Run `{EXPORT}`.\n") == [command]
+    assert find_in_page(f"Run `{EXPORT}`.\n{block}") == []
 
 
 def test_export_of_another_kubeconfig_is_no_selection() -> None:
-    assert check_page("```sh\nexport KUBECONFIG=~/.kube/config\nk9s\n```\n") == ["k9s"]
+    assert find_in_page("```sh\nexport KUBECONFIG=~/.kube/config\nk9s\n```\n") == ["k9s"]
+
+
+@pytest.mark.parametrize("prefix", ["    ", "# "], ids=["docstring", "comment"])
+def test_command_of_an_example_is_found_only_before_the_selection(prefix: str) -> None:
+    command = f"{prefix}kopf run operator.py"
+    assert find_in_example(f"{command}\n{prefix}{EXPORT}\n") == [command.strip()]
+    assert find_in_example(f"{prefix}{EXPORT}\n{command}\n") == []
