@@ -23,9 +23,9 @@ from kube32_sim.cluster.parts import ClusterCallbacks, SimulationParts
 from kube32_sim.cluster.profile import Profile
 from kube32_sim.cluster.sim_resources import SimResources
 from kube32_sim.cluster.wiring import Stoppable, load_faults
-from kube32_sim.features.external_kubelets import ExternalKubelets
-from kube32_sim.features.faked_status import FakedStatusHook
-from kube32_sim.features.missing_logs import MissingLogs
+from kube32_sim.features.clock.external_kubelets import ExternalKubelets
+from kube32_sim.features.hints.faked_status import FakedStatusHook
+from kube32_sim.features.hints.missing_logs import MissingLogs
 from kube32_sim.features.pacing.client_activity import ClientActivity
 from kube32_sim.features.pacing.lease_watches import LeaseWatches
 from kube32_sim.kubelet.process import PROGRAM as KUBELET

@@ -58,9 +58,9 @@ from kube32_sim.options.platforms import require_posix
 from kube32_sim.storage.interface import StoreUnavailableError
 
 if TYPE_CHECKING:
-    from kube32_sim.features.event_log import EventLog
-    from kube32_sim.features.name_log import NameLog
-    from kube32_sim.features.request_log import RequestLog
+    from kube32_sim.features.history.event_log import EventLog
+    from kube32_sim.features.history.name_log import NameLog
+    from kube32_sim.features.history.request_log import RequestLog
     from kube32_sim.features.why.upcoming import Forecast
     from kube32_sim.kubelet.runtime.local.rules import LocalRule
 
@@ -461,7 +461,7 @@ class Engine:
     def log_requests(self) -> RequestLog:
         """Return the log of clients' requests. Logging begins with the first call."""
         # A late import saves about 3 ms for `serve`.
-        from kube32_sim.features.request_log import RequestLog
+        from kube32_sim.features.history.request_log import RequestLog
 
         if self._request_log is None:
             self._request_log = RequestLog(self.registry.table, self.clock, self.log_names())
@@ -471,7 +471,7 @@ class Engine:
 
     def log_events(self) -> EventLog:
         """Return the log of the Events that the server has expired or dropped. Logging begins with the first call."""
-        from kube32_sim.features.event_log import EventLog  # `serve` does not need this module.
+        from kube32_sim.features.history.event_log import EventLog  # `serve` does not need this module.
 
         if self._event_log is None:
             self._event_log = EventLog(self.store, strict=self.profile.api.strict)
@@ -479,7 +479,7 @@ class Engine:
 
     def log_names(self) -> NameLog:
         """Return the log of the names that the cluster has seen. Logging begins with the first call."""
-        from kube32_sim.features.name_log import NameLog  # `serve` does not need this module.
+        from kube32_sim.features.history.name_log import NameLog  # `serve` does not need this module.
 
         if self._name_log is None:
             inherited = self.template.log_names() if self.template else None

@@ -36,9 +36,8 @@ from kube32_sim.cluster.wiring import FaultMiddleware
 from kube32_sim.features.boards.external_faults import wrap_with_node_faults
 from kube32_sim.features.boards.lease_warning import wrap_with_second_kubelet_warning
 from kube32_sim.features.boards.overcommit import OvercommitDetector
-from kube32_sim.features.kubectl_hints import KubectlHints
+from kube32_sim.features.hints.kubectl_hints import KubectlHints
 from kube32_sim.features.snapshot.handback import wrap_with_handback
-from kube32_sim.features.status_reports import StatusReports
 from kube32_sim.features.strict.filter import StrictFilter
 from kube32_sim.features.strict.ignored_fields import WarningRules
 from kube32_sim.features.strict.misread_requests import (
@@ -47,6 +46,7 @@ from kube32_sim.features.strict.misread_requests import (
     wrap_with_stream_warning,
 )
 from kube32_sim.features.strict.warnings import wrap_with_lock_warning, wrap_with_read_warning, wrap_with_warnings
+from kube32_sim.features.why.status_reports import StatusReports
 from kube32_sim.options import ServeOptions
 from kube32_sim.scheduler.algorithms import load_algorithm
 from kube32_sim.storage.watch import WatchBroadcaster

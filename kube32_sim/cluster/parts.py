@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING
 
 from kube32_sim.apimachinery.warning_log import WarningLog
 from kube32_sim.cluster.wiring import ExclusiveRunner
-from kube32_sim.features.clock import AdvanceFunc
-from kube32_sim.features.external_kubelets import ExternalKubelets
+from kube32_sim.features.clock.external_kubelets import ExternalKubelets
+from kube32_sim.features.clock.resource import AdvanceFunc
 from kube32_sim.features.faults.resource import FaultScenarioResource
-from kube32_sim.features.missing_logs import MissingLogs
+from kube32_sim.features.hints.missing_logs import MissingLogs
 from kube32_sim.features.pacing.client_activity import ClientActivity
 from kube32_sim.features.pacing.lease_watches import LeaseWatches
 from kube32_sim.kubelet.runtime.exec import ContainerExecutor

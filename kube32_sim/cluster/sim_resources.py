@@ -17,7 +17,7 @@ from kube32_sim.cluster.dependencies import ClusterDependencies
 from kube32_sim.cluster.parts import ClusterCallbacks, SimulationParts
 from kube32_sim.cluster.profile import Profile
 from kube32_sim.cluster.wiring import build_admission_config
-from kube32_sim.features.clock import ClockResource
+from kube32_sim.features.clock.resource import ClockResource
 from kube32_sim.features.faults import resource as fault_resource
 from kube32_sim.features.preview.source.server_options import publish_options
 from kube32_sim.options import ServeOptions

@@ -27,7 +27,7 @@ from kube32_sim.cluster.python_api.wait import (
     format_section,
     list_events,
 )
-from kube32_sim.features.request_log import ClientRequest
+from kube32_sim.features.history.request_log import ClientRequest
 from kube32_sim.features.why.hints import PodAdvisor
 from kube32_sim.kubelet.runtime import unsimulated
 from kube32_sim.kubelet.runtime.explain import list_skipped_commands, list_unused_rules

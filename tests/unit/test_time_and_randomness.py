@@ -71,7 +71,7 @@ ALLOWED = {
     # These modules interact with external programs, which run in real time.
     "kube32_sim/cluster/controller_manager.py": {"kube32_sim.apimachinery.clock.real.RealClock"},
     "kube32_sim/apiserver/filters/idle.py": {"asyncio.timeout"},
-    "kube32_sim/features/request_log.py": {"asyncio.timeout"},
+    "kube32_sim/features/history/request_log.py": {"asyncio.timeout"},
     "kube32_sim/kubelet/runtime/local/program.py": {"kube32_sim.apimachinery.clock.real.RealClock", "call_later"},
     "kube32_sim/kubelet/runtime/local/probes.py": {
         "kube32_sim.apimachinery.clock.real.RealClock",
@@ -82,7 +82,7 @@ ALLOWED = {
     "kube32_sim/kubelet/runtime/local/process.py": {"call_later"},
     "kube32_sim/kubelet/runtime/local/isolated_network.py": {"asyncio.timeout"},
     "kube32_sim/features/pacing/quiet.py": {"kube32_sim.apimachinery.clock.real.RealClock"},
-    "kube32_sim/features/external_kubelets.py": {"kube32_sim.apimachinery.clock.real.RealClock"},
+    "kube32_sim/features/clock/external_kubelets.py": {"kube32_sim.apimachinery.clock.real.RealClock"},
     "kube32_sim/apimachinery/clock/driver.py": {"kube32_sim.apimachinery.clock.real.RealClock"},
     "kube32_sim/cluster/python_api/wait.py": {"kube32_sim.apimachinery.clock.real.RealClock"},
     "kube32_sim/cluster/dependencies.py": {"kube32_sim.apimachinery.clock.real.RealClock"},

@@ -53,7 +53,7 @@ class LocalLease(Protocol):
 
 
 class ExternalHeartbeats(Protocol):
-    """What real time says about the kubelets of other processes. See `kube32_sim.features.external_kubelets`."""
+    """What real time says about the kubelets of other processes. See `kube32_sim.features.clock.external_kubelets`."""
 
     def is_alive(self, node: JsonObject) -> bool: ...
 

@@ -1,4 +1,4 @@
-"""Schemas of `clocks` and its `advance` subresource, served by `features/clock`."""
+"""Schemas of `clocks` and its `advance` subresource, served by `features/clock/resource.py`."""
 
 from __future__ import annotations
 

@@ -20,7 +20,7 @@ from kube32_sim.cli.commands.requests import call_server
 from kube32_sim.cli.progress import is_stderr_tty, show_progress_bar
 from kube32_sim.client import CLOCKS, Client
 from kube32_sim.client.kubeconfig import find_access
-from kube32_sim.features.clock import NAME
+from kube32_sim.features.clock.resource import NAME
 
 POLL_INTERVAL = 0.5  # seconds between progress updates
 QUIET_WAIT = 5.0  # seconds before asking the server why an advance has not finished

@@ -14,7 +14,7 @@ with hide_time_mocks():  # The first cluster imports this package, possibly in t
     from kube32_sim.cluster.python_api.handle import AsyncKube32, Cluster, Kube32
     from kube32_sim.cluster.python_api.matching import Matching, matching
     from kube32_sim.cluster.python_api.program import Program
-    from kube32_sim.features.request_log import ClientRequest
+    from kube32_sim.features.history.request_log import ClientRequest
     from kube32_sim.kubelet.runtime.exec_functions import ExecRequest, ExecResult
     from kube32_sim.options import EtcdTlsOptions, LeaderElectionOptions, Limits, ServeOptions
     from kube32_sim.options.errors import OptionError, UnknownOptionError

@@ -63,8 +63,8 @@ from kube32_sim.fault_kinds import ApiFaultName, NodeFaultName, PodFaultName
 from kube32_sim.features.faults.inject import inject_node_fault, inject_pod_fault, select_nodes
 from kube32_sim.features.faults.named import build_rule
 from kube32_sim.features.faults.scenario import VERBS, Verb
+from kube32_sim.features.history.request_log import ClientRequest
 from kube32_sim.features.pacing.concurrent_code import has_concurrent_code
-from kube32_sim.features.request_log import ClientRequest
 from kube32_sim.features.strict import surface
 from kube32_sim.features.strict.warnings import list_ignored_field_warnings
 from kube32_sim.kubelet.runtime.exec_functions import ExecFunction

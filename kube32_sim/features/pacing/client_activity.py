@@ -1,6 +1,6 @@
 """Track what HTTP clients watch, read and write, so that a ticking clock can wait for them.
 
-The dashboard and the simulator's own commands are left out. So are kubelets; see `features/external_kubelets.py`.
+The dashboard and the simulator's own commands are left out. So are kubelets; see `features/clock/external_kubelets.py`.
 """
 
 from __future__ import annotations

@@ -10,7 +10,7 @@ from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apimachinery.util.usage_errors import UsageTimeoutError
 
 if TYPE_CHECKING:
-    from kube32_sim.features.request_log import RequestLog
+    from kube32_sim.features.history.request_log import RequestLog
 
 DEFAULT_TIMEOUT = 30.0  # real seconds, in addition to the quiet period
 

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from kube32_sim.features.amounts import format_quantity
+from kube32_sim.features.why.amounts import format_quantity
 from kube32_sim.scheduler.interface import SchedulingAlgorithm
 
 

@@ -28,7 +28,7 @@ from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apis.core.taints import NO_EXECUTE, UNREACHABLE
 from kube32_sim.apis.sim.annotations import get_fault_period, get_node_fault, get_reconnect_time
 from kube32_sim.client.runtime.controller import Controller
-from kube32_sim.features.external_kubelets import MAX_HINTS, ExternalKubelets
+from kube32_sim.features.clock.external_kubelets import MAX_HINTS, ExternalKubelets
 from kube32_sim.features.why.objects import list_pods
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import StoredObject

@@ -12,7 +12,7 @@ from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, get_runs_as
 from kube32_sim.apis.sim.annotations import RUNS_AS
 from kube32_sim.cluster.engine import Engine
 from kube32_sim.cluster.python_api.operations import ClusterOperations
-from kube32_sim.features.request_log import ClientRequest
+from kube32_sim.features.history.request_log import ClientRequest
 from kube32_sim.testing.kubelet_checks.script import Script
 
 DEFAULT_TIMEOUT = 30

@@ -73,7 +73,7 @@ def test_unmodified_clients_can_wait(suite: Suite, monkeypatch: pytest.MonkeyPat
 BLOCKED_TEST = """
 import threading
 
-from kube32_sim.features import external_kubelets
+from kube32_sim.features.clock import external_kubelets
 
 
 def test_blocked(kube32, capsys):

@@ -205,7 +205,8 @@ CORRECT_TESTS = [
     'send(kube32, "lab/pods", pod("a")); kube32.events("pod/a", namespace="lab")',
     'with pytest.raises(ApiError): kube32.create(pod("a") | {"spec": {}})\nkube32.events("pod/a")',
     'with pytest.raises(ApiError): kube32.delete("pod/a")\nkube32.wait_for("pod/a", "delete")',
-    'monkeypatch.setattr("kube32_sim.features.name_log.MAX_BYTES", 1); run(kube32, "a"); kube32.events("pod/wbe")',
+    'monkeypatch.setattr("kube32_sim.features.history.name_log.MAX_BYTES", 1)\n'
+    'run(kube32, "a"); kube32.events("pod/wbe")',
     'first = kube32_factory(store="sqlite:state.db"); run(first, "a"); remove(first, "pod/a"); first.close()\n'
     'kube32_factory(store="sqlite:state.db").wait_for("pod/a", "delete")',
     'kube32.set_behavior(log="a"); run(kube32, "a"); remove(kube32, "pod/a")',

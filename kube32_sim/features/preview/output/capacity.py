@@ -12,12 +12,12 @@ from kube32_sim.apimachinery.util.terminal import (
     format_table,
     pluralize,
 )
-from kube32_sim.features.amounts import format_quantity
 from kube32_sim.features.preview.output.placements import NONE, Row
 from kube32_sim.features.preview.questions.drain import DrainResult
 from kube32_sim.features.preview.questions.how_many.capacity import MAX_PODS, CapacityEstimate, ResourceUsage
 from kube32_sim.features.preview.questions.nodes_needed import NodesNeeded
 from kube32_sim.features.preview.questions.survive import DomainFailure, FailureAnalysis
+from kube32_sim.features.why.amounts import format_quantity
 
 
 def render(

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Hashable
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.features.amounts import format_quantity
 from kube32_sim.features.preview.results import NodeResult, limit_results, select_best_nodes
+from kube32_sim.features.why.amounts import format_quantity
 from kube32_sim.kestrel.filters import (
     REASON_NODE_SELECTOR,
     REASON_TAINT,

@@ -93,7 +93,7 @@ def test_namespace_that_is_created_again_inherits_no_events(cluster: Kube32, dur
 
 
 def test_namespace_that_is_created_again_inherits_no_overflow(cluster: Kube32, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("kube32_sim.features.event_log.MAX_BYTES", 100)
+    monkeypatch.setattr("kube32_sim.features.history.event_log.MAX_BYTES", 100)
     fail_to_schedule_in_new_namespace(cluster, "old")
     cluster.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "lab"}})
     assert cluster.events(namespace="lab") == []
@@ -102,7 +102,7 @@ def test_namespace_that_is_created_again_inherits_no_overflow(cluster: Kube32, m
 def test_overflow_is_an_error_only_for_the_type_that_has_lost_events(
     cluster: Kube32, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("kube32_sim.features.event_log.MAX_BYTES", 100)
+    monkeypatch.setattr("kube32_sim.features.history.event_log.MAX_BYTES", 100)
     cluster.advance("2h")
     for reference in (NODE, "nodes", ""):
         with pytest.raises(RuntimeError, match="overflowed"):

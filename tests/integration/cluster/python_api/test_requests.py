@@ -10,7 +10,7 @@ from contextlib import contextmanager, suppress
 import pytest
 from kubernetes import client, config, watch
 
-from kube32_sim.features import request_log
+from kube32_sim.features.history import request_log
 from kube32_sim.testing import Kube32
 from tests.support.objects import config_map_manifest
 

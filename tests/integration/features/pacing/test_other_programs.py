@@ -29,7 +29,7 @@ from kube32_sim.cli.commands import clock as clock_command
 from kube32_sim.client import EVENTS, JOBS, LEASES, NODES, PODS
 from kube32_sim.cluster.engine import Engine
 from kube32_sim.cluster.python_api.operations import ClusterOperations
-from kube32_sim.features import external_kubelets
+from kube32_sim.features.clock import external_kubelets
 from kube32_sim.features.pacing import programs, waits
 from tests.support import kubelet_script
 from tests.support.handles import get_engine

@@ -13,9 +13,9 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod import REQUIRED
 from kube32_sim.apis.core.pod.requests import get_container_requests_or_limits
 from kube32_sim.apiserver.admission.plugins.wasm_overhead import set_overhead
-from kube32_sim.features.amounts import format_quantity
 from kube32_sim.features.preview.cluster_copy.new_nodes import NodeTemplate
 from kube32_sim.features.preview.scheduling.dry_run import DryRunScheduler
+from kube32_sim.features.why.amounts import format_quantity
 from kube32_sim.kestrel.filters import find_untolerated_taint
 from kube32_sim.kubelet.node.objects import BYTE_RESOURCES
 from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name

@@ -26,7 +26,7 @@ from kube32_sim.apimachinery.warning_log import build_warning_key, get_sending_n
 from kube32_sim.apiserver.endpoints import bodies
 from kube32_sim.apiserver.endpoints.request_context import BufferedRequest, sanitize_text
 from kube32_sim.apiserver.endpoints.responses import BLANK_DATE
-from kube32_sim.features.name_log import NameLog
+from kube32_sim.features.history.name_log import NameLog
 
 MAX_REQUESTS = 100_000
 MAX_BODY_BYTES = 64 << 20  # in total

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kube32_sim.features.amounts import format_quantity
+from kube32_sim.features.why.amounts import format_quantity
 
 
 @pytest.mark.parametrize(

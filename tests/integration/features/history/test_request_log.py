@@ -11,7 +11,7 @@ from kubernetes import client, config
 from urllib3.exceptions import HTTPError
 
 from kube32_sim.apimachinery.serializer import protobuf
-from kube32_sim.features import request_log
+from kube32_sim.features.history import request_log
 from kube32_sim.testing import Kube32, matching
 from tests.support.handles import get_engine
 from tests.support.objects import config_map_manifest

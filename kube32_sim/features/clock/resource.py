@@ -21,7 +21,7 @@ from kube32_sim.options import BASELINE
 from kube32_sim.options.profiles import ProfileChoice
 
 if TYPE_CHECKING:  # The `clock` command imports this module, and must not load the API server.
-    from kube32_sim.features.external_kubelets import ExternalKubelets
+    from kube32_sim.features.clock.external_kubelets import ExternalKubelets
 
 NAME = "cluster"
 DURATION_FIELD = "spec.duration"

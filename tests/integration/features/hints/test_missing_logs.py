@@ -11,7 +11,7 @@ from kube32_sim import Cluster
 from kube32_sim.client import PODS
 from kube32_sim.cluster.engine import Engine
 from kube32_sim.cluster.python_api.operations import ClusterOperations
-from kube32_sim.features.missing_logs import LOST_WARNING
+from kube32_sim.features.hints.missing_logs import LOST_WARNING
 from tests.support.etcd import Etcd, fresh_prefix
 from tests.support.handles import get_engine, run_in_cluster
 from tests.support.objects import pod_manifest

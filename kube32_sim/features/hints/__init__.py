@@ -1,0 +1,1 @@
+"""Warn a client whose request succeeds, but will not have the effect or the answer that it expects."""
