@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 from kube32_sim import version as _version
 
 # If a test imported this later, under `freeze_time(ignore=["kube32_sim"])`, it would keep freezegun's `datetime`.
-from kube32_sim.apimachinery.util import unmocked as _unmocked  # noqa: F401
+from kube32_sim.apimachinery.mock_defenses import unmocked as _unmocked  # noqa: F401
 
 if TYPE_CHECKING:
     from kube32_sim.cluster.python_api import (

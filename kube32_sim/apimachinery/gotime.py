@@ -6,8 +6,8 @@ import json
 import re
 from decimal import Decimal
 
+from kube32_sim.apimachinery.mock_defenses.unmocked import UTC, datetime, timedelta
 from kube32_sim.apimachinery.util.durations import UNITS
-from kube32_sim.apimachinery.util.unmocked import UTC, datetime, timedelta
 
 _LAYOUT = "2006-01-02T15:04:05Z07:00"
 _MICRO_LAYOUT = "2006-01-02T15:04:05.000000Z07:00"

@@ -13,8 +13,8 @@ from pathlib import Path
 
 import orjson
 
+from kube32_sim.apimachinery.mock_defenses.unmocked import read_real_file
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.unmocked import read_real_file
 
 OBJECT_META = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"
 

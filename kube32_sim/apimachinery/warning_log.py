@@ -9,7 +9,7 @@ from math import inf
 
 from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.errors import shorten_message
-from kube32_sim.apimachinery.util.terminal import escape_unprintable
+from kube32_sim.apimachinery.output.terminal import escape_unprintable
 
 MAX_LINES_PER_MINUTE = 100
 MAX_LINE_LENGTH = 1000

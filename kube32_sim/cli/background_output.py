@@ -19,7 +19,7 @@ from contextlib import suppress
 from queue import SimpleQueue
 from typing import Any, TextIO
 
-from kube32_sim.apimachinery.util.terminal import pluralize
+from kube32_sim.apimachinery.output.terminal import pluralize
 
 log = logging.getLogger(__name__)
 

@@ -1,6 +1,6 @@
 """Print why a command fails."""
 
-from kube32_sim.apimachinery.util.terminal import print_stderr
+from kube32_sim.apimachinery.output.terminal import print_stderr
 
 MAX_ERROR_LINES = 25  # high enough not to cut error lists that a command has already truncated
 

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from typing import TYPE_CHECKING
 
-from kube32_sim.apimachinery.util.terminal import escape_unprintable
+from kube32_sim.apimachinery.output.terminal import escape_unprintable
 
 if TYPE_CHECKING:
     from rich.progress import Progress

@@ -6,8 +6,8 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import Any, ClassVar, Protocol
 
+from kube32_sim.apimachinery.mock_defenses.unmocked import date
 from kube32_sim.apimachinery.resources import ResourceType
-from kube32_sim.apimachinery.util.unmocked import date
 
 # The generator adds the first word of the group if two groups have a kind of that name, as in CoreV1Event.
 _CLASS_NAME = re.compile(r"(?P<group>[A-Z][a-z]+)?(?P<version>V\d+(?:(?:alpha|beta)\d+)?)(?P<kind>[A-Z]\w*)")

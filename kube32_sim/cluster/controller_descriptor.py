@@ -13,9 +13,9 @@ from kube32_controllers.kube32.scheduler import BoardScheduler
 
 from kube32_sim.apimachinery.authorization import Authorizer
 from kube32_sim.apimachinery.clock.base import Clock
+from kube32_sim.apimachinery.output.terminal import suggest
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.types import GroupResource
-from kube32_sim.apimachinery.util.terminal import suggest
 from kube32_sim.apis.core.service_account_tokens import SigningKey
 from kube32_sim.client.runtime.controller import Controller
 from kube32_sim.options import PROFILES, OptionError, ServeOptions

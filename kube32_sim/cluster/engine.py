@@ -13,11 +13,11 @@ from typing import TYPE_CHECKING, Any, TypeVar, Unpack, cast
 from kube32_controllers.common.node_monitor import NodeMonitorBase
 
 from kube32_sim.apimachinery.group_resources import CLUSTER_ROLES, NAMESPACES
+from kube32_sim.apimachinery.mock_defenses.unmocked import timedelta
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.durations import to_seconds
 from kube32_sim.apimachinery.util.hosts import format_url_host, get_client_host
 from kube32_sim.apimachinery.util.tasks import cancel_and_wait
-from kube32_sim.apimachinery.util.unmocked import timedelta
 from kube32_sim.apimachinery.util.usage_errors import UsageValueError
 from kube32_sim.apiserver.bootstrap import (
     bootstrap,

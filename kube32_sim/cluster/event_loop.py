@@ -10,8 +10,8 @@ from collections.abc import Coroutine
 from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any, TypeVar
 
+from kube32_sim.apimachinery.mock_defenses.greenlets import describe_green_patches
 from kube32_sim.apimachinery.util.event_loops import create_event_loop
-from kube32_sim.apimachinery.util.greenlets import describe_green_patches
 from kube32_sim.apimachinery.util.threads import THREAD_NAME, WAIT_FUNCTION_ADVICE
 from kube32_sim.options import OptionError
 

@@ -16,9 +16,9 @@ from typing import Any
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.leniency import LAST_APPLIED
 from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_name, get_nested
+from kube32_sim.apimachinery.output.terminal import format_noun_and_names
 from kube32_sim.apimachinery.patch.three_way import build_patch
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.terminal import format_noun_and_names
 from kube32_sim.apis.core.node_state import (
     BOARD_LABEL,
     CONTROL_PLANE_LABEL,

@@ -17,8 +17,8 @@ from typing import Any, NoReturn
 import orjson
 
 from kube32_sim.apimachinery import quantity
+from kube32_sim.apimachinery.mock_defenses.unmocked import read_real_file
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.unmocked import read_real_file
 from kube32_sim.apimachinery.validation.names import validate_label_value, validate_qualified_name
 from kube32_sim.apis.core.node_state import BOARD_LABEL, CONTROL_PLANE_LABEL, WORKER_LABEL, get_node_type_name
 from kube32_sim.apis.kube32.node_files import CARD_RESOURCE

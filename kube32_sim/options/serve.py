@@ -10,8 +10,8 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal, TypeAlias, TypedDict, Unpack, get_args
 
+from kube32_sim.apimachinery.mock_defenses.unmocked import datetime, timedelta
 from kube32_sim.apimachinery.util.hosts import is_loopback
-from kube32_sim.apimachinery.util.unmocked import datetime, timedelta
 from kube32_sim.options.admission import parse_admission_plugins
 from kube32_sim.options.declaration import Option, OptionSet, Section, get_options
 from kube32_sim.options.errors import OptionError, format_choices, format_invalid_value

@@ -12,8 +12,8 @@ from numbers import Integral, Real
 from pathlib import Path
 from typing import Any
 
+from kube32_sim.apimachinery.mock_defenses.unmocked import UTC, datetime, is_file
 from kube32_sim.apimachinery.util.durations import format_duration, parse_duration, to_seconds
-from kube32_sim.apimachinery.util.unmocked import UTC, datetime, is_file
 from kube32_sim.options.errors import format_choices
 
 

@@ -177,7 +177,7 @@ def describe_unskipped_timers(clusters: Iterable[FixtureCluster]) -> str | None:
     programs = [each.engine.programs for each in clusters if each.has_default_clock]
     if not (names := sorted({name for each in programs for name in each.unskipped_code})):
         return None
-    from kube32_sim.apimachinery.util.terminal import format_names  # A run without a cluster need not load this.
+    from kube32_sim.apimachinery.output.terminal import format_names  # A run without a cluster need not load this.
 
     return (
         f"the cluster skipped time, but the sleeps and timers of {format_names(names)} stayed in real time, so the "

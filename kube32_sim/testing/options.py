@@ -8,7 +8,7 @@ from typing import Any, get_args
 
 import pytest
 
-from kube32_sim.apimachinery.util.unmocked import is_file
+from kube32_sim.apimachinery.mock_defenses.unmocked import is_file
 from kube32_sim.options import SERVE_OPTIONS, OptionError, ServeOptions, format_invalid_value
 from kube32_sim.options.declaration import check_option_names
 from kube32_sim.options.serve import ClockMode

@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from kube32_sim.apimachinery.util.fake_files import PYFAKEFS_REFUSAL, is_pyfakefs_active
+from kube32_sim.apimachinery.mock_defenses.fake_files import PYFAKEFS_REFUSAL, is_pyfakefs_active
 from kube32_sim.testing import ApiWarning, Kube32Factory
 from kube32_sim.testing.clusters import (
     CLUSTERS,
@@ -427,7 +427,7 @@ def _kube32_loop(pytestconfig: pytest.Config) -> Iterator[None]:
     if not pytestconfig.pluginmanager.has_plugin(SUITE_PLUGIN):
         _refuse_under_pyfakefs()
     # A late import saves about 600 ms for pytest runs that start no cluster.
-    from kube32_sim.apimachinery.util.greenlets import describe_green_patches
+    from kube32_sim.apimachinery.mock_defenses.greenlets import describe_green_patches
     from kube32_sim.cluster.event_loop import acquire_loop, release_loop
     from kube32_sim.testing.preload import preload_modules
 

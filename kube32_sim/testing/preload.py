@@ -9,7 +9,7 @@ import warnings
 from contextlib import suppress
 from importlib import import_module
 
-from kube32_sim.apimachinery.util.unmocked import UNIX_EPOCH, hide_time_mocks
+from kube32_sim.apimachinery.mock_defenses.unmocked import UNIX_EPOCH, hide_time_mocks
 from kube32_sim.testing.clusters import PRELOADED_LIBRARIES
 
 # The native code of these libraries refuses a second import, or keeps the Python classes of the first.

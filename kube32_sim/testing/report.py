@@ -12,9 +12,9 @@ from math import ceil, inf
 from kube32_sim.apimachinery.clock.process import SETTING
 from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.clock.virtual import VirtualClock
+from kube32_sim.apimachinery.output.terminal import pluralize
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration
-from kube32_sim.apimachinery.util.terminal import pluralize
 from kube32_sim.apiserver.endpoints.verbs import READ_VERBS
 from kube32_sim.client import JOBS, NODES, PODS
 from kube32_sim.cluster.engine import Engine

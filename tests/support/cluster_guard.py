@@ -39,8 +39,8 @@ from typing import Any, NoReturn
 
 import pytest
 
+from kube32_sim.apimachinery.mock_defenses.unmocked import unmocked_os
 from kube32_sim.apimachinery.util.threads import THREAD_NAME
-from kube32_sim.apimachinery.util.unmocked import unmocked_os
 from kube32_sim.client.kubeconfig import Access, write_kubeconfig
 from kube32_sim.testing.environment import CLUSTER_SELECTORS, HOST
 from kube32_sim.testing.isolation.defaults import set_kubeconfig_variable

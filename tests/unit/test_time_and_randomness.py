@@ -10,9 +10,9 @@ import pytest
 
 from tests.support.servers import CLONE
 
-UNMOCKED_TIME = "kube32_sim.apimachinery.util.unmocked.unmocked_time"
-READ_DATE = "kube32_sim.apimachinery.util.unmocked.read_date"
-UNMOCKED_DATETIME = "kube32_sim.apimachinery.util.unmocked.datetime"
+UNMOCKED_TIME = "kube32_sim.apimachinery.mock_defenses.unmocked.unmocked_time"
+READ_DATE = "kube32_sim.apimachinery.mock_defenses.unmocked.read_date"
+UNMOCKED_DATETIME = "kube32_sim.apimachinery.mock_defenses.unmocked.datetime"
 MODULES = ("time", UNMOCKED_TIME, "random", "secrets", "uuid", "numpy.random", "sched", "signal.setitimer")
 FUNCTIONS = (
     READ_DATE,
@@ -30,7 +30,7 @@ FUNCTIONS = (
     "datetime.date.today",
     "_datetime.datetime.now",
     *(f"{UNMOCKED_DATETIME}.{name}" for name in ("now", "utcnow", "today")),
-    "kube32_sim.apimachinery.util.unmocked.date.today",
+    "kube32_sim.apimachinery.mock_defenses.unmocked.date.today",
     "cryptography.x509.random_serial_number",
     "kube32_sim.apimachinery.clock.real.RealClock",
 )
@@ -46,7 +46,7 @@ ALLOWED = {
         "call_later",
     },
     "kube32_sim/apimachinery/util/tasks.py": {"asyncio.tasks.sleep"},
-    "kube32_sim/apimachinery/util/unmocked.py": {"_datetime.datetime.now"},
+    "kube32_sim/apimachinery/mock_defenses/unmocked.py": {"_datetime.datetime.now"},
     "kube32_sim/apimachinery/util/event_loops.py": {f"{UNMOCKED_TIME}.monotonic"},
     "kube32_sim/apimachinery/clock/ticking.py": {
         "kube32_sim.apimachinery.clock.real.RealClock",

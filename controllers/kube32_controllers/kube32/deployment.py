@@ -27,9 +27,9 @@ from kube32_controllers.kube32.workload_controller import (
     resize_hash,
 )
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
+from kube32_sim.apimachinery.output.terminal import pluralize
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
-from kube32_sim.apimachinery.util.terminal import pluralize
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.client import DEPLOYMENTS, PODS
 from kube32_sim.client.runtime.controller import Action, Lister, ReconcileResult, build_object_reference

@@ -28,9 +28,9 @@ from kube32_controllers.common.util.pod_control import (
 from kube32_controllers.kube32.ownership import get_controller_or_first_owner
 from kube32_controllers.kube32.workload_controller import build_status_patches
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
+from kube32_sim.apimachinery.output.terminal import pluralize
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
-from kube32_sim.apimachinery.util.terminal import pluralize
 from kube32_sim.apis.core.pod.state import is_active, is_ready, is_terminating
 from kube32_sim.client import JOBS
 from kube32_sim.client.runtime.controller import Action, Emit, ReconcileResult, build_object_reference

@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.clock.timers import (
     SkippableWork,
     do_nothing,
 )
-from kube32_sim.apimachinery.util.unmocked import read_date, unmocked_time
+from kube32_sim.apimachinery.mock_defenses.unmocked import read_date, unmocked_time
 
 IDLE_POLL_SECONDS = 0.02  # interval for polling a condition on a real clock
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import cache
 from io import BytesIO
 
-from kube32_sim.apimachinery.util.unmocked import UTC, read_real_file, tzinfo
+from kube32_sim.apimachinery.mock_defenses.unmocked import UTC, read_real_file, tzinfo
 
 _DEFAULT_NAMES = ("", "Local", "UTC")
 

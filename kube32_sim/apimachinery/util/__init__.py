@@ -1,1 +1,1 @@
-"""Clocks, ID generation and other utilities that do not depend on the Kubernetes API."""
+"""ID generation, caches and other utilities that do not depend on the Kubernetes API."""

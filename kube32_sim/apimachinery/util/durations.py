@@ -7,7 +7,7 @@ import re
 import sys
 from numbers import Real
 
-from kube32_sim.apimachinery.util.unmocked import timedelta
+from kube32_sim.apimachinery.mock_defenses.unmocked import timedelta
 from kube32_sim.apimachinery.util.usage_errors import UsageValueError
 
 UNITS = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "μs": 1e-6, "ms": 1e-3, "s": 1.0, "m": 60.0, "h": 3600.0}

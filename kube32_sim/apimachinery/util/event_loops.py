@@ -8,8 +8,8 @@ import sys
 from typing import Any
 
 from kube32_sim.apimachinery.clock import process
-from kube32_sim.apimachinery.util.sockets import Socket, use_real_socket_class
-from kube32_sim.apimachinery.util.unmocked import hide_time_mocks, unmocked_time
+from kube32_sim.apimachinery.mock_defenses.sockets import Socket, use_real_socket_class
+from kube32_sim.apimachinery.mock_defenses.unmocked import hide_time_mocks, unmocked_time
 
 # ERROR_UNEXP_NET_ERR, ERROR_NETNAME_DELETED, ERROR_CONNECTION_ABORTED, WSAECONNABORTED, WSAECONNRESET and WSAENOTCONN
 _WINDOWS_DISCONNECT_CODES = (59, 64, 1236, 10053, 10054, 10057)

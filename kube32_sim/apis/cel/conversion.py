@@ -12,8 +12,8 @@ from functools import partial
 from typing import Any
 
 from kube32_sim.apimachinery.managedfields.gotext import get_type_name
+from kube32_sim.apimachinery.mock_defenses.unmocked import UTC, datetime
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.unmocked import UTC, datetime
 from kube32_sim.apis.cel.functions.times import from_datetime
 from kube32_sim.apis.cel.types import escape_property_name
 from kube32_sim.apis.cel.values import (

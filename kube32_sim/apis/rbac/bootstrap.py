@@ -8,8 +8,8 @@ from functools import cache
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from kube32_sim.apimachinery.mock_defenses.unmocked import read_real_file
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.unmocked import read_real_file
 from kube32_sim.apis.rbac import GROUP
 from kube32_sim.apis.rbac.aggregation import aggregate_rules
 

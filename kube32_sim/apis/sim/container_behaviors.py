@@ -9,12 +9,12 @@ from typing import NamedTuple
 
 from kube32_sim.apimachinery.errors import ApiError, FieldError, invalid_value
 from kube32_sim.apimachinery.meta import get_name
+from kube32_sim.apimachinery.output.terminal import suggest
 from kube32_sim.apimachinery.selectors import parse_label_selector
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.tables import Cell
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import to_seconds
-from kube32_sim.apimachinery.util.terminal import suggest
 from kube32_sim.apimachinery.validation.names import validate_dns1123_label
 from kube32_sim.apis.base_strategies import SpecStrategy
 from kube32_sim.apis.printers.helpers import (

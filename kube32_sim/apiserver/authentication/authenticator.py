@@ -13,9 +13,9 @@ from pathlib import Path
 from aiohttp import hdrs, web
 
 from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.output.terminal import escape_unprintable
 from kube32_sim.apimachinery.users import ADMIN, ANONYMOUS, User
 from kube32_sim.apimachinery.util.special_files import read_with_timeout
-from kube32_sim.apimachinery.util.terminal import escape_unprintable
 from kube32_sim.apiserver.authentication.client_certificates import X509Authenticator
 from kube32_sim.apiserver.endpoints import websockets
 from kube32_sim.apiserver.filters.origins import OriginFilter

@@ -13,9 +13,9 @@ from typing import TYPE_CHECKING
 
 from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.clock.real import RealClock
+from kube32_sim.apimachinery.mock_defenses.unmocked import read_real_file, unmocked_os
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.util.metrics import ClusterMetrics, Histogram
-from kube32_sim.apimachinery.util.unmocked import read_real_file, unmocked_os
 from kube32_sim.apiserver.metrics.requests import RequestMetrics
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.watch import WatchBroadcaster

@@ -24,8 +24,8 @@ from contextlib import suppress
 from typing import Any
 
 from kube32_sim.apimachinery.clock.real import RealClock
+from kube32_sim.apimachinery.mock_defenses.sockets import Socket
 from kube32_sim.apimachinery.util.hosts import format_url_host
-from kube32_sim.apimachinery.util.sockets import Socket
 from kube32_sim.apimachinery.util.tasks import cancel_and_wait, resolve_future
 from kube32_sim.apiserver.filters.rejections import LogRateLimiter
 

@@ -17,7 +17,7 @@ from multidict import CIMultiDict
 
 from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.clock.timestamps import format_http_date
-from kube32_sim.apimachinery.util.sockets import bind_sockets
+from kube32_sim.apimachinery.mock_defenses.sockets import bind_sockets
 from kube32_sim.apimachinery.util.tasks import yield_to_loop
 from kube32_sim.apiserver.endpoints.request_context import BODY_LIMIT_MARGIN, BufferedRequest
 from kube32_sim.apiserver.filters.security_headers import add_security_headers

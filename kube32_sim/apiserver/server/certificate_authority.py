@@ -16,8 +16,8 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from kube32_sim.apimachinery.clock.timestamps import to_datetime
+from kube32_sim.apimachinery.mock_defenses.unmocked import timedelta
 from kube32_sim.apimachinery.util.hosts import DEFAULT_HOSTNAMES, normalize_host, parse_address
-from kube32_sim.apimachinery.util.unmocked import timedelta
 
 CA_COMMON_NAME = "kube32-sim-ca"
 CA_VALIDITY_DAYS = 3650

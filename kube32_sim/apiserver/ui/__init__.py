@@ -17,7 +17,7 @@ from pathlib import Path
 from aiohttp import web
 
 from kube32_sim.apimachinery.errors import method_not_allowed
-from kube32_sim.apimachinery.util.unmocked import read_real_file, unmocked_os
+from kube32_sim.apimachinery.mock_defenses.unmocked import read_real_file, unmocked_os
 from kube32_sim.apiserver.endpoints.responses import build_plain_not_found_response
 
 ROOT = "/ui"

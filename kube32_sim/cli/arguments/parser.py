@@ -11,8 +11,8 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 from itertools import takewhile
 from typing import TYPE_CHECKING, Any, NoReturn, TypeAlias, TypeVar
 
+from kube32_sim.apimachinery.output.terminal import escape_unprintable
 from kube32_sim.apimachinery.util.command_names import get_sim_command, is_started_by_run_py
-from kube32_sim.apimachinery.util.terminal import escape_unprintable
 from kube32_sim.options import format_choices, format_invalid_value
 from kube32_sim.options.values import Duration
 

@@ -7,8 +7,7 @@ import logging
 from collections.abc import Collection
 from dataclasses import asdict
 
-from kube32_sim.apimachinery.util.hosts import describe_socket_error, parse_host
-from kube32_sim.apimachinery.util.terminal import (
+from kube32_sim.apimachinery.output.terminal import (
     escape_unprintable,
     format_names,
     format_table,
@@ -16,6 +15,7 @@ from kube32_sim.apimachinery.util.terminal import (
     print_stderr,
     suggest,
 )
+from kube32_sim.apimachinery.util.hosts import describe_socket_error, parse_host
 from kube32_sim.cli.commands.output import format_document, write_stdout
 from kube32_sim.cli.process import run_until_stopped
 from kube32_sim.options import CommandError, OptionError, format_choices, format_invalid_value

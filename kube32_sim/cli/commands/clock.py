@@ -10,10 +10,10 @@ from typing import Any
 from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.clock.timestamps import parse_time
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.output.terminal import print_stderr
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apimachinery.util.tasks import cancel_and_wait
-from kube32_sim.apimachinery.util.terminal import print_stderr
 from kube32_sim.apis.sim import API_VERSION
 from kube32_sim.cli.commands.output import format_document, write_stdout
 from kube32_sim.cli.commands.requests import call_server

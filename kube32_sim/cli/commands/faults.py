@@ -9,9 +9,9 @@ from pathlib import Path
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.apimachinery.errors import ApiError, invalid
 from kube32_sim.apimachinery.meta import get_annotations, get_name
+from kube32_sim.apimachinery.output.terminal import format_table, pluralize, print_stderr, suggest
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.special_files import read_with_timeout
-from kube32_sim.apimachinery.util.terminal import format_table, pluralize, print_stderr, suggest
 from kube32_sim.apis.core.node_state import CONTROL_PLANE_LABEL
 from kube32_sim.apis.sim import API_VERSION, GROUP
 from kube32_sim.apis.sim.annotations import FAULT, get_fault_period, parse_fault, parse_pod_fault

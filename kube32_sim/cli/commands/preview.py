@@ -11,8 +11,8 @@ from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any
 
+from kube32_sim.apimachinery.output.terminal import print_stderr
 from kube32_sim.apimachinery.serializer import yamltext
-from kube32_sim.apimachinery.util.terminal import print_stderr
 from kube32_sim.cli.commands.output import write_stdout
 from kube32_sim.cli.progress import show_progress_bar
 from kube32_sim.features.preview.results import PreviewError

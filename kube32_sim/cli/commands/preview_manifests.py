@@ -9,7 +9,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from kube32_sim.apimachinery.meta import get_name
-from kube32_sim.apimachinery.util.terminal import print_stderr
+from kube32_sim.apimachinery.output.terminal import print_stderr
 from kube32_sim.apis.core.node_state import MEMORY_FREE_ANNOTATION, get_runs_as, list_constant_resources
 from kube32_sim.cli.commands.output import write_stdout
 from kube32_sim.cli.failures import report_failure

@@ -10,9 +10,9 @@ from typing import NamedTuple
 
 from kube32_sim.apimachinery.group_resources import PODS
 from kube32_sim.apimachinery.meta import get_namespaced_name
+from kube32_sim.apimachinery.output.terminal import format_names
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.crashes import BackgroundTaskError
-from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apis.core.pod.state import is_finished
 from kube32_sim.cli.commands.output import write_stdout
 from kube32_sim.cli.commands.preview_manifests import (

@@ -7,7 +7,7 @@ from collections.abc import Callable, Coroutine
 from typing import Any, TypeVar
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.util.terminal import print_stderr
+from kube32_sim.apimachinery.output.terminal import print_stderr
 from kube32_sim.client import Client, UnreachableError
 from kube32_sim.client.http import ForeignServerError, HttpClient
 from kube32_sim.client.kubeconfig import Access

@@ -8,8 +8,8 @@ import sys
 from contextlib import suppress
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.output.terminal import escape_unprintable, pluralize, print_stderr
 from kube32_sim.apimachinery.util.ids import IdGenerator
-from kube32_sim.apimachinery.util.terminal import escape_unprintable, pluralize, print_stderr
 from kube32_sim.cli.progress import show_percent_bar, show_progress_bar
 from kube32_sim.client import SECRETS, Resource, UnreachableError
 from kube32_sim.client.http import ForeignServerError, HttpClient

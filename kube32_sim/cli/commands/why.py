@@ -7,10 +7,10 @@ from collections import Counter
 
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, parse_time
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.output.terminal import escape_unprintable, format_names, format_table, pluralize
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.command_names import get_sim_command
 from kube32_sim.apimachinery.util.durations import format_duration
-from kube32_sim.apimachinery.util.terminal import escape_unprintable, format_names, format_table, pluralize
 from kube32_sim.apis.sim import API_VERSION
 from kube32_sim.cli.commands.output import format_document, write_stdout
 from kube32_sim.cli.commands.requests import call_server

@@ -10,7 +10,7 @@ from http.client import HTTPConnection, HTTPException
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from kube32_sim.apimachinery.util.terminal import print_stderr
+from kube32_sim.apimachinery.output.terminal import print_stderr
 from kube32_sim.cli.commands.serve import run_server
 from kube32_sim.cli.envtest import DATA_DIR_PATH
 from kube32_sim.cli.envtest.flags import ANY_VALUE, Flags

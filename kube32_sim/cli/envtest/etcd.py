@@ -17,7 +17,7 @@ from pathlib import Path
 from socketserver import ThreadingTCPServer
 from urllib.parse import urlsplit
 
-from kube32_sim.apimachinery.util.terminal import print_stderr
+from kube32_sim.apimachinery.output.terminal import print_stderr
 from kube32_sim.cli.envtest import DATA_DIR_PATH
 from kube32_sim.cli.envtest.flags import ANY_VALUE, Flags
 

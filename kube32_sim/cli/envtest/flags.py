@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from kube32_sim.apimachinery.util.terminal import print_stderr
+from kube32_sim.apimachinery.output.terminal import print_stderr
 from kube32_sim.options import OptionError
 
 ANY_VALUE = "*"

@@ -6,7 +6,7 @@ engine for them.
 
 from __future__ import annotations
 
-from kube32_sim.apimachinery.util.unmocked import IS_LINUX, hide_time_mocks
+from kube32_sim.apimachinery.mock_defenses.unmocked import IS_LINUX, hide_time_mocks
 
 with hide_time_mocks():  # The first cluster imports this package, possibly in the middle of a test.
     from kube32_sim.apimachinery.errors import ApiError

@@ -7,9 +7,9 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from fnmatch import fnmatchcase
 from typing import Any, TypedDict, get_args, get_origin, get_type_hints, is_typeddict
 
+from kube32_sim.apimachinery.mock_defenses.unmocked import timedelta
+from kube32_sim.apimachinery.output.terminal import suggest
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.terminal import suggest
-from kube32_sim.apimachinery.util.unmocked import timedelta
 from kube32_sim.apimachinery.util.usage_errors import UsageTypeError, UsageValueError
 from kube32_sim.apis.sim import API_VERSION
 from kube32_sim.apis.sim.container_behaviors import (

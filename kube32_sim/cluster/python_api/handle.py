@@ -14,9 +14,9 @@ from typing import TYPE_CHECKING, Any, Concatenate, NoReturn, ParamSpec, Protoco
 from kube32_sim.apimachinery.clock import process
 from kube32_sim.apimachinery.clock.process import ProcessClock, ProgramSource
 from kube32_sim.apimachinery.clock.timestamps import to_datetime
-from kube32_sim.apimachinery.util.fake_files import PYFAKEFS_REFUSAL, is_pyfakefs_active
-from kube32_sim.apimachinery.util.terminal import suggest
-from kube32_sim.apimachinery.util.unmocked import datetime
+from kube32_sim.apimachinery.mock_defenses.fake_files import PYFAKEFS_REFUSAL, is_pyfakefs_active
+from kube32_sim.apimachinery.mock_defenses.unmocked import datetime
+from kube32_sim.apimachinery.output.terminal import suggest
 from kube32_sim.apimachinery.util.usage_errors import UsageError, UsageTypeError, UsageValueError
 from kube32_sim.cluster.copy_options import derive_copy_options
 from kube32_sim.cluster.engine import Engine

@@ -19,7 +19,7 @@ from kube32_sim.apimachinery.group_resources import (
     PODS,
     SERVICES,
 )
-from kube32_sim.apimachinery.util.terminal import format_noun_and_names, suggest
+from kube32_sim.apimachinery.output.terminal import format_noun_and_names, suggest
 from kube32_sim.apis.sim.container_behaviors import ContainerBehavior, format_call, matches_container
 from kube32_sim.client.references import DEFAULT_NAMESPACE, Reference
 from kube32_sim.cluster.engine import Engine

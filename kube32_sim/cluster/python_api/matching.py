@@ -15,7 +15,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from numbers import Number
 from typing import Any, NamedTuple
 
-from kube32_sim.apimachinery.util.terminal import pluralize
+from kube32_sim.apimachinery.output.terminal import pluralize
 from kube32_sim.client.models import convert_models, is_model
 
 _ABSENT = object()

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from kube32_sim.apimachinery.clock.process import RunningProgram
-from kube32_sim.apimachinery.util.unmocked import timedelta
+from kube32_sim.apimachinery.mock_defenses.unmocked import timedelta
 from kube32_sim.apimachinery.util.usage_errors import UsageError
 from kube32_sim.cluster.python_api.errors import to_public_error
 from kube32_sim.cluster.python_api.keywords import explain_extra_arguments

@@ -13,11 +13,11 @@ from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import get_conditions, get_event_time, get_labels, get_name, get_namespaced_name
+from kube32_sim.apimachinery.mock_defenses.unmocked import timedelta
+from kube32_sim.apimachinery.output.terminal import escape_unprintable, format_closest_names, format_noun_and_names
 from kube32_sim.apimachinery.selectors import parse_label_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration, to_seconds
-from kube32_sim.apimachinery.util.terminal import escape_unprintable, format_closest_names, format_noun_and_names
-from kube32_sim.apimachinery.util.unmocked import timedelta
 from kube32_sim.apimachinery.util.usage_errors import UsageTimeoutError, UsageValueError
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE
 from kube32_sim.apis.core.pod.state import is_ready, is_terminating

@@ -7,9 +7,9 @@ from typing import NamedTuple
 
 from kube32_sim.apimachinery.group_resources import DAEMONSETS, DEPLOYMENTS, JOBS, PODS
 from kube32_sim.apimachinery.meta import get_nested
+from kube32_sim.apimachinery.output.terminal import format_names
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
-from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apiserver.admission.plugins.pod_security import POD_TEMPLATE_PATHS
 from kube32_sim.apiserver.registry.write import KindHook, Write
 from kube32_sim.features.boards.pod_warnings import has_workload_owner

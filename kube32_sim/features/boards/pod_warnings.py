@@ -9,10 +9,10 @@ from itertools import islice
 from kube32_sim.apimachinery.group_resources import BLOBS, JOBS, NODES, PODS
 from kube32_sim.apimachinery.leniency import BOARD_DOMAINS
 from kube32_sim.apimachinery.meta import get_annotations, get_name, get_nested
+from kube32_sim.apimachinery.output.terminal import format_noun_and_names
 from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.terminal import format_noun_and_names
 from kube32_sim.apis.core.node_state import has_simulated_kubelet, reports_free_resources
 from kube32_sim.apis.kube32 import WASM_SHA256, modules, node_files
 from kube32_sim.apis.kube32.peripherals import PERIPHERALS, PSRAM

@@ -6,9 +6,9 @@ from collections.abc import Sequence
 
 from kube32_sim.apimachinery.errors import ApiError, not_found
 from kube32_sim.apimachinery.meta import get_annotations, get_name
+from kube32_sim.apimachinery.output.terminal import suggest
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.command_names import get_kubectl_command
-from kube32_sim.apimachinery.util.terminal import suggest
 from kube32_sim.apimachinery.util.usage_errors import UsageValueError
 from kube32_sim.apis.core.node_state import find_fault_obstacle, has_simulated_kubelet, reports_free_resources
 from kube32_sim.apis.core.pod.state import get_default_container, is_critical, is_finished, list_running_containers

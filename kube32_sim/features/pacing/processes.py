@@ -17,7 +17,7 @@ from io import FileIO  # A test may have mocked `open`.
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.clock.real import IDLE_POLL_SECONDS
-from kube32_sim.apimachinery.util.unmocked import IS_LINUX, unmocked_os
+from kube32_sim.apimachinery.mock_defenses.unmocked import IS_LINUX, unmocked_os
 
 COMPUTING_SHARE = 0.2  # of one CPU; a thread or process that uses more than this is computing
 # Code is ignored once it has computed for this many seconds without a result. A thread that does so while programs

@@ -11,9 +11,9 @@ from typing import NamedTuple
 
 from kube32_sim.apimachinery.group_resources import DAEMONSETS, JOBS, NODES, PODS
 from kube32_sim.apimachinery.meta import get_labels, get_name, get_nested
+from kube32_sim.apimachinery.output.terminal import format_names
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
-from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.apis.kube32 import modules
 from kube32_sim.apiserver.admission.plugins.pod_security import POD_TEMPLATE_PATHS

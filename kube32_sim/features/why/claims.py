@@ -6,8 +6,8 @@ from collections.abc import Iterable, Sequence
 
 from kube32_sim.apimachinery.group_resources import CLAIMS, EVENTS, RESOURCE_CLAIMS, RESOURCE_SLICES
 from kube32_sim.apimachinery.meta import get_name, get_nested
+from kube32_sim.apimachinery.output.terminal import pluralize
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.terminal import pluralize
 from kube32_sim.apis.core.pod.state import get_claim_name
 from kube32_sim.apis.resource.claims import get_allocation_results
 from kube32_sim.apis.resource.pod_claims import get_allocation, list_alternatives, list_claim_references

@@ -16,9 +16,9 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.group_resources import EVENTS, NODES, PODS
 from kube32_sim.apimachinery.meta import find_condition, get_conditions, get_name, get_nested
 from kube32_sim.apimachinery.options import LogOptions
+from kube32_sim.apimachinery.output.terminal import escape_unprintable, format_closest_names, format_noun_and_names
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import ADMIN, User
-from kube32_sim.apimachinery.util.terminal import escape_unprintable, format_closest_names, format_noun_and_names
 from kube32_sim.apis.core.node_state import has_simulated_kubelet, is_node_ready
 from kube32_sim.apis.core.pod.state import is_finished, is_ready, is_terminating
 from kube32_sim.apis.printers.helpers import format_labels

@@ -3,8 +3,8 @@
 from collections.abc import Iterator
 
 from kube32_sim.apimachinery.meta import get_namespaced_name
+from kube32_sim.apimachinery.output.terminal import format_names, pluralize
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.terminal import format_names, pluralize
 from kube32_sim.features.why.amounts import format_quantity
 from kube32_sim.scheduler.cache import PodInfo
 from kube32_sim.scheduler.interface import Decision, SchedulingAlgorithm

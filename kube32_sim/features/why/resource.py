@@ -17,10 +17,10 @@ from kube32_sim.apimachinery.authorization import AuthorizationAttributes
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, format_rfc3339_micro, parse_optional_time
 from kube32_sim.apimachinery.group_resources import DEVICES, ENDPOINT_SLICES, EVENTS, NODES, PODS
 from kube32_sim.apimachinery.meta import get_controller_of, get_namespaced_name, get_nested
+from kube32_sim.apimachinery.output.terminal import MAX_COMPARED_NAMES, pluralize
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apimachinery.util.causes import ObjectRef, build_cause_ref
-from kube32_sim.apimachinery.util.terminal import MAX_COMPARED_NAMES, pluralize
 from kube32_sim.apis import kube32
 from kube32_sim.apis.core.node_state import has_simulated_kubelet
 from kube32_sim.apis.core.pod.state import SCHEDULER_NAMES, is_ready, is_terminating

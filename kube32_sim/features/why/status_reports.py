@@ -13,9 +13,9 @@ from kube32_sim.apimachinery.errors import ApiError, shorten_message
 from kube32_sim.apimachinery.group_resources import NODES, PODS
 from kube32_sim.apimachinery.leniency import UNKNOWN_SUFFIX_MSG
 from kube32_sim.apimachinery.meta import get_nested
+from kube32_sim.apimachinery.output.terminal import format_names
 from kube32_sim.apimachinery.paths import Endpoint, RequestInfo, RequestTarget
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apimachinery.warning_log import WarningLog
 from kube32_sim.apis.core.node_state import has_simulated_kubelet
 from kube32_sim.apiserver.endpoints.board_requests import MISPLACED_STATUS_WARNING, parse_json_object

@@ -20,9 +20,9 @@ from kube32_controllers.upstream.node_lifecycle import NodeTaintController, Tain
 from kube32_sim.apimachinery.clock.timestamps import MAX_TIME, format_rfc3339, format_rfc3339_micro, parse_time
 from kube32_sim.apimachinery.group_resources import JOBS, NODES
 from kube32_sim.apimachinery.meta import get_name
+from kube32_sim.apimachinery.output.terminal import format_noun_and_names
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration
-from kube32_sim.apimachinery.util.terminal import format_noun_and_names
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, is_node_ready
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apis.core.taints import NO_EXECUTE, UNREACHABLE

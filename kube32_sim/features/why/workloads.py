@@ -11,8 +11,8 @@ from kube32_controllers.kube32.daemonset import find_matching_nodes
 from kube32_controllers.upstream.daemonset.pods import build_tolerations, match_nodes
 
 from kube32_sim.apimachinery.meta import get_name, get_nested
+from kube32_sim.apimachinery.output.terminal import format_noun_and_names, pluralize
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.terminal import format_noun_and_names, pluralize
 from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.apis.core.pod.state import is_finished, is_ready, is_terminating
 from kube32_sim.apis.core.taints import is_tolerated

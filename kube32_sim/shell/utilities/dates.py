@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-# A test may have mocked the classes of `datetime`, and the shell cannot import `apimachinery.util.unmocked`.
+# A test may have mocked the classes of `datetime`, and the shell cannot import `apimachinery.mock_defenses.unmocked`.
 from _datetime import datetime, timedelta  # type: ignore[import-not-found]
 from collections.abc import Mapping
 from functools import lru_cache

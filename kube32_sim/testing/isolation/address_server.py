@@ -10,7 +10,7 @@ from json import dumps
 from socket import SHUT_RDWR, socket
 from typing import TYPE_CHECKING, Any
 
-from kube32_sim.apimachinery.util.greenlets import describe_green_patches
+from kube32_sim.apimachinery.mock_defenses.greenlets import describe_green_patches
 from kube32_sim.apimachinery.util.tasks import yield_to_loop
 from kube32_sim.apiserver.server.acceptor import Acceptor
 from kube32_sim.cluster.event_loop import acquire_loop, release_loop

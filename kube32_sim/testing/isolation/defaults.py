@@ -23,7 +23,7 @@ from weakref import WeakKeyDictionary
 
 import pytest
 
-from kube32_sim.apimachinery.util.unmocked import is_link, unmocked_os
+from kube32_sim.apimachinery.mock_defenses.unmocked import is_link, unmocked_os
 from kube32_sim.testing.environment import CLUSTER_SELECTORS, build_proxy_exemption, has_proxy
 from kube32_sim.testing.isolation.address import ProcessAddress
 from kube32_sim.testing.isolation.libraries import PACKAGES, ClientSettings, ImportHook

@@ -19,8 +19,8 @@ from typing import Any, NamedTuple
 
 import pytest
 
+from kube32_sim.apimachinery.mock_defenses.fake_files import PYFAKEFS_REFUSAL, is_pyfakefs_active
 from kube32_sim.apimachinery.serializer import yamltext
-from kube32_sim.apimachinery.util.fake_files import PYFAKEFS_REFUSAL, is_pyfakefs_active
 from kube32_sim.client.kubeconfig import Access, build_kubeconfig, save_kubeconfig
 from kube32_sim.options import OptionError
 from kube32_sim.options.platforms import require_posix

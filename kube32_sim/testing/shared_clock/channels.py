@@ -15,7 +15,7 @@ from contextlib import suppress
 from functools import cache
 from typing import Any
 
-from kube32_sim.apimachinery.util.unmocked import IS_LINUX
+from kube32_sim.apimachinery.mock_defenses.unmocked import IS_LINUX
 
 _LOOPBACK_PREFIXES = ("127.", "::1", "::ffff:127.")
 # Without this type, wrapping a file descriptor would make it non-blocking if the process has a default timeout.

@@ -20,8 +20,8 @@ from threading import Event, RLock
 import pytest
 
 import kube32_sim
+from kube32_sim.apimachinery.mock_defenses.unmocked import timedelta
 from kube32_sim.apimachinery.util.durations import format_duration, to_seconds
-from kube32_sim.apimachinery.util.unmocked import timedelta
 from kube32_sim.apimachinery.util.usage_errors import UsageValueError
 from kube32_sim.testing.isolation.plugin import ensure_isolation
 from kube32_sim.testing.options import add_warning

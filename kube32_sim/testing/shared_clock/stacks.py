@@ -9,7 +9,7 @@ from contextlib import suppress
 from io import FileIO  # A test may have mocked `open`.
 from pathlib import Path
 
-from kube32_sim.apimachinery.util.unmocked import IS_WINDOWS
+from kube32_sim.apimachinery.mock_defenses.unmocked import IS_WINDOWS
 from kube32_sim.testing.shared_clock.failures import HIDDEN_FILES
 from kube32_sim.testing.shared_clock.threads import POLL_SECONDS, Wait
 from kube32_sim.testing.shared_clock.timeline import get_real_time

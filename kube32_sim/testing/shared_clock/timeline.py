@@ -8,7 +8,7 @@ from math import inf
 
 import time_machine
 
-from kube32_sim.apimachinery.util.unmocked import unmocked_time
+from kube32_sim.apimachinery.mock_defenses.unmocked import unmocked_time
 
 # On Windows, `monotonic` can be as coarse as 16 ms, so all readings are derived from `perf_counter`.
 get_real_time: Callable[[], float] = unmocked_time.perf_counter

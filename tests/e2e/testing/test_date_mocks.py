@@ -72,7 +72,7 @@ import aiohttp.web, cryptography.x509, google.protobuf.json_format, numpy, pytes
 PACKAGES = ("kube32_sim", "kube32_controllers")
 with patch.multiple("datetime", **dict.fromkeys(["date", "datetime", "timedelta", "timezone"], DEFAULT)):
     # No module may rely on this, because another path can import it first.
-    importlib.import_module("kube32_sim.apimachinery.util.unmocked").hide_time_mocks = contextlib.nullcontext
+    importlib.import_module("kube32_sim.apimachinery.mock_defenses.unmocked").hide_time_mocks = contextlib.nullcontext
     for package in map(importlib.import_module, PACKAGES):
         for module in pkgutil.walk_packages(package.__path__, f"{package.__name__}."):
             try:

@@ -9,7 +9,7 @@ from typing import Any
 import aiohttp
 import pytest
 
-from kube32_sim.apimachinery.util.unmocked import unmocked_time
+from kube32_sim.apimachinery.mock_defenses.unmocked import unmocked_time
 from kube32_sim.client import PODS
 from kube32_sim.cluster.engine import Engine
 from kube32_sim.kubelet.runtime.scripts import runner

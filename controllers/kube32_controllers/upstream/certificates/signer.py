@@ -24,9 +24,9 @@ from kube32_controllers.upstream.certificates.requests import (
 )
 from kube32_sim.apimachinery.clock.timestamps import to_datetime
 from kube32_sim.apimachinery.meta import find_condition, get_name
+from kube32_sim.apimachinery.mock_defenses.unmocked import timedelta
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
-from kube32_sim.apimachinery.util.unmocked import timedelta
 from kube32_sim.client import SIGNING_REQUESTS, Resource
 from kube32_sim.client.runtime.controller import Controller, Lister, ReconcileResult, Update
 

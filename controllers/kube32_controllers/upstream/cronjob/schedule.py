@@ -8,7 +8,7 @@ from math import floor, inf
 
 from kube32_sim.apimachinery.clock.time_zones import load_time_zone
 from kube32_sim.apimachinery.clock.timestamps import to_datetime
-from kube32_sim.apimachinery.util.unmocked import UTC, datetime, tzinfo
+from kube32_sim.apimachinery.mock_defenses.unmocked import UTC, datetime, tzinfo
 from kube32_sim.apis.batch.cron import CronField, expand_fields, parse_period, split_time_zone
 
 Schedule = Callable[[float], float]

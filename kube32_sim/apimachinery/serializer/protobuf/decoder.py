@@ -12,6 +12,7 @@ from typing import Any
 
 import orjson
 
+from kube32_sim.apimachinery.mock_defenses.unmocked import UNIX_EPOCH, datetime, timedelta
 from kube32_sim.apimachinery.serializer.jsontext import MAX_VALUES
 from kube32_sim.apimachinery.serializer.protobuf.envelope import PREFIX, unwrap
 from kube32_sim.apimachinery.serializer.protobuf.messages import (
@@ -24,7 +25,6 @@ from kube32_sim.apimachinery.serializer.protobuf.messages import (
     get_message_fields,
 )
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.unmocked import UNIX_EPOCH, datetime, timedelta
 
 Reader = Callable[[Any], Any]
 

@@ -8,8 +8,8 @@ from typing import Any
 
 import orjson
 
+from kube32_sim.apimachinery.mock_defenses.unmocked import UNIX_EPOCH, datetime, timedelta
 from kube32_sim.apimachinery.serializer.protobuf.messages import EXTENSIONS, META, RUNTIME, Field, get_message_fields
-from kube32_sim.apimachinery.util.unmocked import UNIX_EPOCH, datetime, timedelta
 
 Writer = Callable[[Any, Any], None]  # takes the message to populate and the JSON value
 

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Literal
 
 import orjson
 
-from kube32_sim.apimachinery.util.unmocked import read_real_file
+from kube32_sim.apimachinery.mock_defenses.unmocked import read_real_file
 
 if TYPE_CHECKING:
     from google.protobuf.descriptor_pb2 import DescriptorProto, FieldDescriptorProto, FileDescriptorProto

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.terminal import (
+from kube32_sim.apimachinery.output.terminal import (
     escape_unprintable,
     format_names,
     format_noun_and_names,
     format_table,
     pluralize,
 )
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.preview.output.placements import NONE, Row
 from kube32_sim.features.preview.questions.drain import DrainResult
 from kube32_sim.features.preview.questions.how_many.capacity import MAX_PODS, CapacityEstimate, ResourceUsage

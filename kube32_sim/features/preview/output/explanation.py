@@ -6,8 +6,8 @@ import json
 from collections.abc import Sequence
 from typing import Any
 
+from kube32_sim.apimachinery.output.terminal import escape_unprintable, format_table
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.terminal import escape_unprintable, format_table
 from kube32_sim.features.preview.output.placements import NONE, Row, abbreviate_names
 from kube32_sim.features.preview.questions.explain.explanation import Explanation
 from kube32_sim.features.preview.questions.explain.pod_changes import ProposedChange

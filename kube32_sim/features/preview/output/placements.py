@@ -8,9 +8,9 @@ from __future__ import annotations
 import json
 from collections.abc import Sequence
 
+from kube32_sim.apimachinery.output.terminal import escape_unprintable, format_names, format_table, pluralize
 from kube32_sim.apimachinery.serializer import yamltext
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.terminal import escape_unprintable, format_names, format_table, pluralize
 from kube32_sim.features.preview.output.warnings import MAX_NAMES, format_warnings
 from kube32_sim.features.preview.results import NodeResult, Placement, Prediction, WorkloadOutcome
 

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Sequence
 from itertools import chain, zip_longest
 from typing import Literal
 
-from kube32_sim.apimachinery.util.terminal import format_names
+from kube32_sim.apimachinery.output.terminal import format_names
 from kube32_sim.features.preview.warnings import Kind, PreviewWarning, Severity
 
 Verdict = Literal["yes", "no", "number"]

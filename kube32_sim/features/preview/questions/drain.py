@@ -7,9 +7,9 @@ from dataclasses import dataclass
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import get_controller_of, get_name, get_namespaced_name
+from kube32_sim.apimachinery.output.terminal import format_names
 from kube32_sim.apimachinery.selectors import parse_label_selector
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apis.core.pod.state import is_active, is_finished, is_terminating
 from kube32_sim.client import NODES, PODS
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_mirror_pod, is_tied_to_node, list_budgets

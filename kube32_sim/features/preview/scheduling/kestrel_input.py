@@ -10,9 +10,9 @@ from functools import partial
 
 from kube32_sim.apimachinery.leniency import UNKNOWN_SUFFIX_MSG
 from kube32_sim.apimachinery.meta import get_name, get_revision
+from kube32_sim.apimachinery.output.terminal import format_names, format_noun_and_names
 from kube32_sim.apimachinery.quantity import QuantityError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.terminal import format_names, format_noun_and_names
 from kube32_sim.apis.core.node_state import has_simulated_kubelet, list_constant_resources, reports_free_resources
 from kube32_sim.apis.core.pod.state import is_finished
 from kube32_sim.features.preview.results import CandidatePod, Placement, PreviewError

@@ -28,10 +28,10 @@ from kube32_sim.apimachinery.group_resources import (
     SERVICE_CIDRS,
     SERVICES,
 )
+from kube32_sim.apimachinery.output.terminal import format_names, pluralize
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.tasks import yield_to_loop
-from kube32_sim.apimachinery.util.terminal import format_names, pluralize
 from kube32_sim.apis.core.service_account_tokens import reissue_stored_token
 from kube32_sim.apiserver.registry.registry import MAX_ATTEMPTS, Registry
 from kube32_sim.apiserver.registry.service_addresses import get_cluster_ips

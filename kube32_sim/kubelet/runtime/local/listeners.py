@@ -13,8 +13,8 @@ from contextlib import suppress
 from io import FileIO
 from typing import TYPE_CHECKING, NamedTuple
 
+from kube32_sim.apimachinery.mock_defenses.unmocked import unmocked_os
 from kube32_sim.apimachinery.util.hosts import normalize_host
-from kube32_sim.apimachinery.util.unmocked import unmocked_os
 from kube32_sim.kubelet.runtime.local.helper.cleanup import read_children
 
 if TYPE_CHECKING or sys.platform != "linux":

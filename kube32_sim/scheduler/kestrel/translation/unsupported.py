@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from kube32_sim.apimachinery.output.terminal import format_names
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apis.core.pod import PREFERRED, REQUIRED
 from kube32_sim.apis.core.pod.state import SCHEDULER_NAMES
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL

@@ -15,8 +15,8 @@ import pytest
 import pytest_socket
 import uvloop
 
-from kube32_sim.apimachinery.util import sockets
-from kube32_sim.apimachinery.util.sockets import Socket, bind_sockets
+from kube32_sim.apimachinery.mock_defenses import sockets
+from kube32_sim.apimachinery.mock_defenses.sockets import Socket, bind_sockets
 from kube32_sim.apiserver.server import acceptor
 from kube32_sim.cluster.engine import Engine
 from tests.support.waiting import WAIT_TIMEOUT

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 
 from kube32_sim.apimachinery.meta import get_name
-from kube32_sim.apimachinery.util.terminal import pluralize
+from kube32_sim.apimachinery.output.terminal import pluralize
 from kube32_sim.features.boards.hints import collect_hints
 from kube32_sim.features.preview.questions.kestrel.admission import is_behind_service, may_not_start_on_linux
 from kube32_sim.features.preview.results import CandidatePod, Placement, Prediction, Victim, limit_results

@@ -1,6 +1,6 @@
 """Tests for terminal output helpers."""
 
-from kube32_sim.apimachinery.util.terminal import format_names, format_table
+from kube32_sim.apimachinery.output.terminal import format_names, format_table
 
 
 def test_table_aligns_wide_combining_and_escaped_characters() -> None:

@@ -1,0 +1,1 @@
+"""Format the text that we show to users."""
