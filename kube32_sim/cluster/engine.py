@@ -17,7 +17,7 @@ from kube32_sim.apimachinery.mock_defenses.unmocked import timedelta
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.durations import to_seconds
 from kube32_sim.apimachinery.util.hosts import format_url_host, get_client_host
-from kube32_sim.apimachinery.util.tasks import cancel_and_wait
+from kube32_sim.apimachinery.util.tasks import Stoppable, cancel_and_wait
 from kube32_sim.apimachinery.util.usage_errors import UsageValueError
 from kube32_sim.apiserver.bootstrap import (
     bootstrap,
@@ -32,24 +32,18 @@ from kube32_sim.apiserver.server.app import ApiServer
 from kube32_sim.apiserver.server.exposure import check_exposure
 from kube32_sim.client.kubeconfig import Access, check_kubeconfig_path, warn_about_missing_namespaces, write_kubeconfig
 from kube32_sim.client.runtime.recorder import EventRecorder
+from kube32_sim.cluster.assembly import Components, build_components
 from kube32_sim.cluster.behavior_file import apply_behaviors, read_behavior_file
-from kube32_sim.cluster.components import Components, build_components
+from kube32_sim.cluster.callbacks import ClusterCallbacks
 from kube32_sim.cluster.controller_manager import ControllerManager, create_recorder
 from kube32_sim.cluster.copy_options import derive_copy_options
-from kube32_sim.cluster.dependencies import ClusterDependencies, build_dependencies, copy_dependencies
+from kube32_sim.cluster.fleet_edits import apply_fleet, check_fleet, read_fleet_record
+from kube32_sim.cluster.initial_state import InitialState, copy_state, open_state
 from kube32_sim.cluster.leadership import LeaderCandidate
 from kube32_sim.cluster.local_kubelets import LocalKubelets
-from kube32_sim.cluster.parts import ClusterCallbacks
 from kube32_sim.cluster.profile import resolve_profile
 from kube32_sim.cluster.store_factory import record_scheduler, to_startup_error
-from kube32_sim.cluster.stored_nodes import (
-    apply_fleet,
-    check_fleet,
-    read_fleet_record,
-    record_node_options,
-    warn_about_dropped_nodes,
-)
-from kube32_sim.cluster.wiring import Stoppable
+from kube32_sim.cluster.stored_nodes import record_node_options, warn_about_dropped_nodes
 from kube32_sim.features.pacing.advance import advance_clock
 from kube32_sim.features.pacing.programs import OtherPrograms
 from kube32_sim.features.pacing.quiet import DEFAULT_TIMEOUT, settle_with_clients
@@ -126,16 +120,16 @@ class Engine:
         template = self.template
         fleet = self._read_fleet()
         if template is None:
-            deps = await build_dependencies(self.options)
+            state = await open_state(self.options)
         else:
             if not template._stop_stack:
                 raise OptionError("the template is not running; keep it open until its copies have started")
             if template.runtime.local_programs is not None:
                 local_rules += template.runtime.local_programs.rules
-            deps = await copy_dependencies(self.options, template.store, template.clock, template.logs)
-        self._stop_stack += deps.closers
-        if deps.options is not None:
-            self.options = deps.options
+            state = await copy_state(self.options, template.store, template.clock, template.logs)
+        self._stop_stack += state.closers
+        if state.options is not None:
+            self.options = state.options
             self.profile = resolve_profile(self.options)
         callbacks = ClusterCallbacks(
             run_exclusive=self._run_exclusive,
@@ -146,7 +140,7 @@ class Engine:
             list_fleet_names=lambda: self._fleet_names,
             has_local_kubelet=self._has_local_kubelet,
         )
-        self._expose(deps, build_components(self.options, self.profile, deps, callbacks))
+        self._expose(state, build_components(self.options, self.profile, state, callbacks))
         self._is_new_store = not self.store.count(NAMESPACES)
         if template is not None:  # A behavior that a test has set on the template may affect only a copy's containers.
             self.runtime.behaviors.unused = template.runtime.behaviors.unused
@@ -189,18 +183,18 @@ class Engine:
             await apply_fleet(self.client, self.store, fleet, self.profile)
         self._fleet_names = list(await read_fleet_record(self.store))
 
-    def _expose(self, deps: ClusterDependencies, components: Components) -> None:
+    def _expose(self, state: InitialState, components: Components) -> None:
         """Set the attributes that are available once the cluster has started."""
-        self.clock = deps.clock
-        self.store = deps.store
-        self.ids = deps.ids
-        self.journal = deps.journal
-        self.registry = components.backend.registry
-        self.broadcaster = components.backend.broadcaster
-        self.client = components.backend.client
-        self.recorder = components.backend.recorder
-        self.scheduler = components.backend.scheduler
-        self.logs = components.backend.registry.logs
+        self.clock = state.clock
+        self.store = state.store
+        self.ids = state.ids
+        self.journal = state.journal
+        self.registry = components.api.registry
+        self.broadcaster = components.api.broadcaster
+        self.client = components.api.client
+        self.recorder = components.api.recorder
+        self.scheduler = components.api.scheduler
+        self.logs = components.api.registry.logs
         self.missing_logs = components.simulation.missing_logs
         self.runtime = components.simulation.runtime
         self.executor = components.simulation.executor
@@ -217,7 +211,7 @@ class Engine:
             handler=self.handler,
             reaction_time=self.options.reaction_time,
         )
-        self._credentials = deps.credentials
+        self._credentials = state.credentials
         self._components = components
 
     async def _ensure_default_objects(self) -> None:
@@ -315,7 +309,7 @@ class Engine:
             key=self._credentials.key,
             authority=self._credentials.authority,
             authorizer=self.registry.authorizer,
-            cluster_metrics=self._components.backend.metrics,
+            cluster_metrics=self._components.api.metrics,
             find_local_lease=kubelets.find_lease,
             external_heartbeats=self.external_kubelets,
             get_api_outage_time=self.faults.get_last_outage_time,

@@ -28,14 +28,15 @@ from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.tokens import BearerTokenAuthenticator
 from kube32_sim.apiserver.server.handler import ApiHandler, Middleware
 from kube32_sim.client import SECRETS
-from kube32_sim.cluster.backend import ApiBackend
-from kube32_sim.cluster.dependencies import ClusterDependencies
-from kube32_sim.cluster.parts import ClusterCallbacks, SimulationParts
+from kube32_sim.cluster.callbacks import ClusterCallbacks
+from kube32_sim.cluster.in_process_api import InProcessApi
+from kube32_sim.cluster.initial_state import InitialState
 from kube32_sim.cluster.profile import Profile
-from kube32_sim.cluster.wiring import FaultMiddleware
+from kube32_sim.cluster.simulation import SimulationParts
 from kube32_sim.features.boards.external_faults import wrap_with_node_faults
 from kube32_sim.features.boards.lease_warning import wrap_with_second_kubelet_warning
 from kube32_sim.features.boards.overcommit import OvercommitDetector
+from kube32_sim.features.faults.gate import FaultMiddleware
 from kube32_sim.features.hints.kubectl_hints import KubectlHints
 from kube32_sim.features.snapshot.handback import wrap_with_handback
 from kube32_sim.features.strict.filter import StrictFilter
@@ -55,24 +56,24 @@ from kube32_sim.storage.watch import WatchBroadcaster
 def build_handlers(
     options: ServeOptions,
     profile: Profile,
-    deps: ClusterDependencies,
-    backend: ApiBackend,
+    state: InitialState,
+    api: InProcessApi,
     simulation: SimulationParts,
     callbacks: ClusterCallbacks,
 ) -> tuple[ApiHandler, NonResourceHandler]:
     """Return the handler of all HTTP requests, and the one to which it passes discovery, health and metrics."""
-    registry = backend.registry
-    broadcaster = backend.http_broadcaster
+    registry = api.registry
+    broadcaster = api.http_broadcaster
     request_metrics = RequestMetrics(registry.table)
     inflight = InflightLimiter(options.limits)
     rejections = RejectionCounter()
     metrics = MetricsCollector(
-        store=deps.store,
+        store=state.store,
         table=registry.table,
         broadcaster=broadcaster,
-        clock=deps.clock,
+        clock=state.clock,
         request_metrics=request_metrics,
-        cluster_metrics=backend.metrics,
+        cluster_metrics=api.metrics,
         is_leader=callbacks.is_leader,
         rejections=rejections.counts,
         inflight=inflight.count_requests,
@@ -81,11 +82,11 @@ def build_handlers(
         table=registry.table,
         metrics=metrics.render_text,
         ready=callbacks.is_ready,
-        definitions=partial(get_crd_loaders, deps.store),
+        definitions=partial(get_crd_loaders, state.store),
         computed=COMPUTED_RESOURCES if profile.api.computed_endpoints else (),
-        health_error=lambda: deps.store.health_error,
-        liveness_error=lambda: deps.store.connection_error,
-        has_crashed=lambda: deps.clock.crashes.has_crashed,
+        health_error=lambda: state.store.health_error,
+        liveness_error=lambda: state.store.connection_error,
+        has_crashed=lambda: state.clock.crashes.has_crashed,
     )
     fault_middleware = FaultMiddleware(simulation.faults, registry.store)
     # Refusals have a log of their own, so that a flood of warnings cannot hide them.
@@ -93,7 +94,7 @@ def build_handlers(
     handler = ApiHandler(
         registry=registry,
         broadcaster=broadcaster,
-        authenticator=_build_authenticator(options, deps.credentials, registry, broadcaster),
+        authenticator=_build_authenticator(options, state.credentials, registry, broadcaster),
         non_resource_handler=non_resource_handler,
         limits=options.limits,
         rejections=rejections,
@@ -102,13 +103,13 @@ def build_handlers(
         commands=simulation.executor,
         middleware=[
             *_list_clock_middleware(options, simulation),
-            *_list_middleware(profile, backend, fault_middleware),
+            *_list_middleware(profile, api, fault_middleware),
             simulation.missing_logs.wrap,
         ],
         inner_middleware=[
             reports.wrap,
             partial(wrap_with_second_kubelet_warning, registry.store, callbacks.has_local_kubelet),
-            *_list_inner_middleware(profile, backend, simulation),
+            *_list_inner_middleware(profile, api, simulation),
         ],
         request_filter=StrictFilter(registry, non_resource_handler) if profile.api.strict else None,
         intercept_non_resource=fault_middleware.intercept_non_resource,
@@ -126,11 +127,11 @@ def _list_clock_middleware(options: ServeOptions, simulation: SimulationParts) -
     return [simulation.lease_watches.wrap] if options.clock_mode != "real" else []
 
 
-def _list_middleware(profile: Profile, backend: ApiBackend, faults: FaultMiddleware) -> list[Middleware]:
+def _list_middleware(profile: Profile, api: InProcessApi, faults: FaultMiddleware) -> list[Middleware]:
     middleware: list[Middleware] = [faults.wrap]
     if profile.api.warn_about_boards:
-        rules = build_warning_rules(profile, backend.scheduler)
-        middleware.append(partial(wrap_with_warnings, backend.registry.blobs, rules))
+        rules = build_warning_rules(profile, api.scheduler)
+        middleware.append(partial(wrap_with_warnings, api.registry.blobs, rules))
         middleware.append(wrap_with_read_warning)
         middleware.append(wrap_with_lock_warning)
         middleware.append(wrap_with_dry_run_warning)
@@ -145,14 +146,14 @@ def build_warning_rules(profile: Profile, scheduler: Scheduler | None) -> Warnin
     return WarningRules(load_algorithm(profile.scheduler), strict=profile.api.strict, cache=cache)
 
 
-def _list_inner_middleware(profile: Profile, backend: ApiBackend, simulation: SimulationParts) -> list[Middleware]:
-    store = backend.registry.store
+def _list_inner_middleware(profile: Profile, api: InProcessApi, simulation: SimulationParts) -> list[Middleware]:
+    store = api.registry.store
     middleware: list[Middleware] = [
         partial(wrap_with_node_faults, store, simulation.external_kubelets.note_rejected_request),
         partial(
             wrap_with_handback,
             store,
-            backend.client.with_identity(API_SERVER_MANAGER),
+            api.client.with_identity(API_SERVER_MANAGER),
             simulation.external_kubelets.note_heartbeat,
         ),
     ]
@@ -161,9 +162,9 @@ def _list_inner_middleware(profile: Profile, backend: ApiBackend, simulation: Si
         and "scheduler" in profile.controllers
         and not profile.firmware.has_constant_memory
     ):
-        middleware.append(OvercommitDetector(store, backend.recorder.record).wrap)
+        middleware.append(OvercommitDetector(store, api.recorder.record).wrap)
     hints = KubectlHints(
-        backend.registry,
+        api.registry,
         simulation.runtime,
         has_kube32_workloads=profile.api.lenient and profile.has_controllers,
         pod_stop_latency=profile.kubelet.pod_stop_latency,

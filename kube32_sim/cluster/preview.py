@@ -23,10 +23,10 @@ from kube32_sim.apiserver.registry.custom_types import CRDController
 from kube32_sim.client import NODES
 from kube32_sim.client.runtime.controller import Controller
 from kube32_sim.client.runtime.runner import ControllerRunner
-from kube32_sim.cluster.backend import build_backend
 from kube32_sim.cluster.controller_descriptor import ControllerContext, ControllerDescriptor
 from kube32_sim.cluster.controller_manager import ControllerManager, build_scheduler
-from kube32_sim.cluster.dependencies import ClusterDependencies
+from kube32_sim.cluster.in_process_api import build_in_process_api
+from kube32_sim.cluster.initial_state import InitialState
 from kube32_sim.cluster.profile import Profile, resolve_profile
 from kube32_sim.features.preview.cluster_copy.control_plane import ControlPlaneSpec
 from kube32_sim.features.preview.cluster_copy.scope import RunScope
@@ -63,7 +63,7 @@ class PreviewControlPlane:
         table = build_builtin_table()
         store = self.store = MemoryStore(table, clock, decode_cache=DecodeCache(MAX_DECODED_OBJECTS))
         self._key = SigningKey()
-        deps = ClusterDependencies(
+        state = InitialState(
             clock=clock,
             store=store,
             # The loaded objects may come from a simulator with the default seed. A different random stream keeps the
@@ -74,16 +74,16 @@ class PreviewControlPlane:
             journal=Journal(clock),
         )
         self.scheduler = build_scheduler(spec.algorithm)
-        backend = build_backend(
+        api = build_in_process_api(
             self._options,
             self._profile,
-            deps,
+            state,
             self.scheduler,
             extra_hooks=[spec.pod_hook],
             instead_of_webhooks=spec.on_webhook,
         )
-        self.registry = backend.registry
-        self.client = backend.client
+        self.registry = api.registry
+        self.client = api.client
         self._controllers: ControllerManager | None = None
         self._kubelets: KubeletGroup | None = None
         self._node_types: dict[str, NodeType | None] = {}  # by UID

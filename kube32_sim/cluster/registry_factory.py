@@ -14,7 +14,9 @@ from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.group_resources import VALIDATING_POLICIES
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.ids import IdGenerator
+from kube32_sim.apis.metrics import NODE_METRICS, POD_METRICS
 from kube32_sim.apis.sim.container_behaviors import ContainerBehavior
+from kube32_sim.apiserver.admission.plugins import AdmissionConfig
 from kube32_sim.apiserver.admission.webhook.client import WebhookClient
 from kube32_sim.apiserver.admission.webhook.configuration import WebhookStandIn
 from kube32_sim.apiserver.admission.webhook.dispatcher import StoreWebhookDispatcher
@@ -29,9 +31,8 @@ from kube32_sim.apiserver.registry.registry import Registry, RegistryExtensions
 from kube32_sim.apiserver.registry.resource_metrics import ResourceMetrics
 from kube32_sim.apiserver.registry.service_allocation import ServiceAllocators
 from kube32_sim.apiserver.registry.write import KindHook
-from kube32_sim.cluster.dependencies import ClusterDependencies
-from kube32_sim.cluster.profile import Profile
-from kube32_sim.cluster.wiring import build_admission_config, register_metrics_api
+from kube32_sim.cluster.initial_state import InitialState
+from kube32_sim.cluster.profile import Profile, resolve_profile
 from kube32_sim.features.boards.external_faults import NodeFaultHook
 from kube32_sim.features.boards.lease_warning import LeaseWarningHook
 from kube32_sim.features.boards.load_balancer_warning import LoadBalancerWarningHook
@@ -42,6 +43,7 @@ from kube32_sim.features.strict import surface
 from kube32_sim.features.strict.field_warnings import FieldWarningHook
 from kube32_sim.features.strict.storage import FlashUsage, limit_events_and_logs
 from kube32_sim.features.strict.verbatim_writes import VerbatimWriteHook
+from kube32_sim.kubelet.runtime.sources import may_exit_by_itself
 from kube32_sim.kubelet.runtime.usage import simulate_usage
 from kube32_sim.options import ServeOptions, parse_webhook_routes
 from kube32_sim.options.admission import UNSIMULATED_PLUGINS
@@ -55,7 +57,7 @@ def build_registry(
     *,
     options: ServeOptions,
     profile: Profile,
-    deps: ClusterDependencies,
+    state: InitialState,
     authorizer: Authorizer,
     broadcasters: set[WatchBroadcaster],
     pod_binding: PodBindingHook | None,
@@ -76,15 +78,15 @@ def build_registry(
     for name in sorted(profile.admission_plugins.intersection(UNSIMULATED_PLUGINS)):
         log.warning("--enable-admission-plugins enables %s, which is not simulated and has no effect", name)
     api = profile.api
-    store = deps.store
-    clock = deps.clock
-    ids = deps.ids
+    store = state.store
+    clock = state.clock
+    ids = state.ids
     webhook_client = WebhookClient(StoreObjectReader(store), store, parse_webhook_routes(options.webhook_routes))
     dynamic_admission = _build_dynamic_admission(
-        profile, deps, authorizer=authorizer, webhook_client=webhook_client, instead_of_webhooks=instead_of_webhooks
+        profile, state, authorizer=authorizer, webhook_client=webhook_client, instead_of_webhooks=instead_of_webhooks
     )
     is_bare_api_server = not (api.lenient or profile.has_controllers or options.boards or options.node_file)
-    hooks = _build_board_hooks(profile, deps, has_scheduler=has_scheduler)
+    hooks = _build_board_hooks(profile, state, has_scheduler=has_scheduler)
     config = build_admission_config(options)
 
     def may_exit_by_itself(pod: JsonObject, container: JsonObject, behavior: ContainerBehavior | None) -> bool:
@@ -94,7 +96,7 @@ def build_registry(
     uses_pod_port = api.strict and profile.firmware.uses_pod_port
     extensions = RegistryExtensions(
         authorizer=authorizer,
-        signing_key=deps.credentials.key,
+        signing_key=state.credentials.key,
         dynamic_admission=dynamic_admission,
         webhook_client=None if instead_of_webhooks else webhook_client,
         pod_binding=pod_binding,
@@ -105,12 +107,12 @@ def build_registry(
         ),
         service_allocation=None if api.strict else _build_service_allocation(options, store, clock, ids),
         extra_hooks=[*hooks, *extra_hooks],
-        observers=[deps.journal],
+        observers=[state.journal],
         metrics=None if is_bare_api_server else ResourceMetrics(store, clock, simulate),
         etcd_history=api.etcd_history,
     )
     registry = Registry(
-        table=deps.table,
+        table=state.table,
         store=store,
         clock=clock,
         ids=ids,
@@ -134,58 +136,58 @@ def _select_write_rules(profile: Profile, *, has_scheduler: bool, binds_on_creat
 
 def _build_dynamic_admission(
     profile: Profile,
-    deps: ClusterDependencies,
+    state: InitialState,
     *,
     authorizer: Authorizer,
     webhook_client: WebhookClient,
     instead_of_webhooks: WebhookStandIn | None,
 ) -> DynamicAdmission:
-    reader = StoreObjectReader(deps.store)
+    reader = StoreObjectReader(state.store)
     webhooks = StoreWebhookDispatcher(
-        deps.table,
-        deps.store,
+        state.table,
+        state.store,
         reader,
         authorizer,
-        deps.clock,
-        deps.ids,
+        state.clock,
+        state.ids,
         webhook_client,
         skip_simulated=profile.api.skip_simulated_webhooks,
         instead_of_call=instead_of_webhooks,
     )
-    policies = StorePolicyDispatcher(deps.store, deps.table, authorizer)
-    return DynamicAdmission(deps.table, reader, policies, webhooks, profile.admission_plugins)
+    policies = StorePolicyDispatcher(state.store, state.table, authorizer)
+    return DynamicAdmission(state.table, reader, policies, webhooks, profile.admission_plugins)
 
 
 def _attach_features(registry: Registry, profile: Profile) -> None:
     """Add the features that cannot be passed to the registry's constructor, because they use the registry."""
     if registry.metrics is not None:
-        register_metrics_api(registry, registry.metrics, uploads=profile.api.lenient)
+        _register_metrics_api(registry, registry.metrics, uploads=profile.api.lenient)
     if profile.api.strict:
         limit_events_and_logs(registry)
     if "validatingadmissionpolicy-status" in profile.controllers:
         registry.add_post_write_hook(VALIDATING_POLICIES, create_status_updater(registry))
 
 
-def _build_board_hooks(profile: Profile, deps: ClusterDependencies, *, has_scheduler: bool) -> list[KindHook]:
+def _build_board_hooks(profile: Profile, state: InitialState, *, has_scheduler: bool) -> list[KindHook]:
     hooks: list[KindHook] = [
         NodeTypeHook(profile.load_node_types, profile.firmware),
         NodeFaultHook(ignores_pressure=profile.api.lenient and has_scheduler),
     ]
     scheduler = profile.scheduler if has_scheduler else None
     if profile.api.warn_about_boards and profile.has_controllers:
-        blobs = BlobStore(deps.store, deps.clock, deps.ids)
+        blobs = BlobStore(state.store, state.clock, state.ids)
         hooks += (
-            PodWarningHook(deps.store, blobs, profile.firmware, scheduler=scheduler, strict=profile.api.strict),
+            PodWarningHook(state.store, blobs, profile.firmware, scheduler=scheduler, strict=profile.api.strict),
             LoadBalancerWarningHook(),
         )
     if profile.api.lenient or "node-lifecycle" in profile.controllers:
-        hooks.append(LeaseWarningHook(deps.store, deps.clock))
+        hooks.append(LeaseWarningHook(state.store, state.clock))
     if profile.api.lenient and "deployment" in profile.controllers:
         hooks.append(WorkloadCountHook())
     if profile.api.strict:
-        hooks += (FlashUsage(deps.store), VerbatimWriteHook())
+        hooks += (FlashUsage(state.store), VerbatimWriteHook())
     if profile.api.warn_about_boards:
-        hooks.append(FieldWarningHook(deps.store, scheduler=scheduler))
+        hooks.append(FieldWarningHook(state.store, scheduler=scheduler))
     return hooks
 
 
@@ -194,3 +196,36 @@ def _build_service_allocation(
 ) -> ServiceAllocationHook:
     node_ports = (options.node_ports.start, options.node_ports.stop - 1)
     return ServiceAllocationHook(store, clock, ids, ServiceAllocators(ids, str(options.service_network), node_ports))
+
+
+def build_admission_config(options: ServeOptions) -> AdmissionConfig:
+    profile = resolve_profile(options)
+    return AdmissionConfig(
+        default_toleration_seconds=options.default_toleration_seconds,
+        plugins=profile.admission_plugins,
+        board_annotations=profile.api.board_annotations,
+        sets_overhead=profile.firmware.sets_overhead,
+        require_namespace=not profile.api.strict,
+        resolve_classes=not profile.api.strict,
+        require_default_account=(
+            "ServiceAccount" in options.enabled_plugins and "serviceaccount" not in profile.controllers
+        ),
+        token_volumes=profile.api.token_volumes,
+        unreconciled_warnings=profile.has_controllers,
+        controllers=frozenset(profile.controllers),
+        storage_provisioners=frozenset(options.storage_provisioners),
+        annotation_warnings=profile.has_controllers,
+        may_exit_by_itself=partial(
+            may_exit_by_itself, strict=profile.api.strict, fails_unsimulated=options.on_unsimulated == "fail"
+        ),
+        quota_by_status=profile.api.quota_in_admission,
+        quota_recount=options.store_config.kind == "etcd",
+        max_object_bytes=options.limits.max_object_bytes,
+    )
+
+
+def _register_metrics_api(registry: Registry, metrics: ResourceMetrics, *, uploads: bool) -> None:
+    """Serve `metrics.k8s.io`. With `uploads`, kubelets can POST their samples."""
+    for served in (replace(NODE_METRICS, upload_subresource="" if uploads else None), POD_METRICS):
+        registry.table.add(served)
+        registry.virtual.register_source(served.group, served.plural, partial(metrics.list, ("", served.plural)))

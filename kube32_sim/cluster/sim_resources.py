@@ -12,11 +12,12 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim import GROUP
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import CLOCKS
-from kube32_sim.cluster.backend import ApiBackend
-from kube32_sim.cluster.dependencies import ClusterDependencies
-from kube32_sim.cluster.parts import ClusterCallbacks, SimulationParts
+from kube32_sim.cluster.callbacks import ClusterCallbacks
+from kube32_sim.cluster.in_process_api import InProcessApi
+from kube32_sim.cluster.initial_state import InitialState
 from kube32_sim.cluster.profile import Profile
-from kube32_sim.cluster.wiring import build_admission_config
+from kube32_sim.cluster.registry_factory import build_admission_config
+from kube32_sim.cluster.simulation import SimulationParts
 from kube32_sim.features.clock.resource import ClockResource
 from kube32_sim.features.faults import resource as fault_resource
 from kube32_sim.features.preview.source.server_options import publish_options
@@ -34,24 +35,24 @@ class SimResources:
 
     options: ServeOptions
     profile: Profile
-    deps: ClusterDependencies
-    backend: ApiBackend
+    state: InitialState
+    api: InProcessApi
     simulation: SimulationParts
     callbacks: ClusterCallbacks
 
     def register(self) -> ClockResource:
         """Register the resources, and return the clock's, which must stop with the server."""
         clocks = ClockResource(
-            self.deps.clock,
-            self.deps.ids,
+            self.state.clock,
+            self.state.ids,
             kubelets=self.simulation.external_kubelets,
             advance=self.callbacks.advance,
-            persist=self.deps.store.persist_time,
+            persist=self.state.store.persist_time,
             profile=self.options.profile_choice,
             firmware=self.profile.firmware.name,
             annotations=publish_options(self.options),
         )
-        virtual = self.backend.registry.virtual
+        virtual = self.api.registry.virtual
         virtual.register(CLOCKS.group, CLOCKS.plural, clocks)
         virtual.register_post_handler(GROUP, "snapshots", lambda request, obj: self._snapshots.post(request, obj=obj))
         virtual.register_post_handler(
@@ -72,7 +73,7 @@ class SimResources:
         from kube32_sim.features.snapshot.importer.resource import SnapshotResource
 
         return SnapshotResource(
-            self.backend.registry,
+            self.api.registry,
             self.callbacks.run_exclusive,
             computed=COMPUTED_RESOURCES if self.profile.api.computed_endpoints else (),
             simulated_nodes=[name for name, _ in self.options.boards],
@@ -89,7 +90,7 @@ class SimResources:
         from kube32_sim.features.preview.resource import PreviewResource
 
         return PreviewResource(
-            registry=self.backend.registry,
+            registry=self.api.registry,
             profile=self.options.profile_choice,
             scheduler_config=self.options.scheduler_config,
             strict=self.options.strict,
@@ -109,9 +110,9 @@ class SimResources:
         from kube32_sim.features.why.resource import ExplanationResource
 
         explanations = ExplanationResource(
-            registry=self.backend.registry,
-            journal=self.deps.journal,
-            scheduler=self.backend.scheduler,
+            registry=self.api.registry,
+            journal=self.state.journal,
+            scheduler=self.api.scheduler,
             runtime=self.simulation.runtime,
             forecast=self.callbacks.create_forecast(),
             options=self.options,

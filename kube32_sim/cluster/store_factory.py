@@ -11,7 +11,8 @@ from typing import Any
 from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.cluster.profile import resolve_profile
-from kube32_sim.cluster.stored_nodes import add_record, find_latest_record, restore_node_options
+from kube32_sim.cluster.records import add_record, find_latest_record
+from kube32_sim.cluster.stored_nodes import restore_node_options
 from kube32_sim.options import (
     BASELINE,
     DEFAULT_LIMITS,

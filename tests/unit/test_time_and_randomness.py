@@ -85,7 +85,7 @@ ALLOWED = {
     "kube32_sim/features/clock/external_kubelets.py": {"kube32_sim.apimachinery.clock.real.RealClock"},
     "kube32_sim/apimachinery/clock/driver.py": {"kube32_sim.apimachinery.clock.real.RealClock"},
     "kube32_sim/cluster/python_api/wait.py": {"kube32_sim.apimachinery.clock.real.RealClock"},
-    "kube32_sim/cluster/dependencies.py": {"kube32_sim.apimachinery.clock.real.RealClock"},
+    "kube32_sim/cluster/initial_state.py": {"kube32_sim.apimachinery.clock.real.RealClock"},
     "kube32_sim/apiserver/authentication/client_certificates.py": {"kube32_sim.apimachinery.clock.real.RealClock"},
     "kube32_sim/apiserver/endpoints/non_resource.py": {"kube32_sim.apimachinery.clock.real.RealClock"},
     "kube32_sim/apiserver/endpoints/log_stream.py": {"call_later"},

@@ -3,7 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-from typing import Any
+from typing import Any, Protocol
+
+
+class Stoppable(Protocol):
+    """A component that must be stopped on shutdown."""
+
+    async def stop(self) -> None: ...
 
 
 async def yield_to_loop() -> None:

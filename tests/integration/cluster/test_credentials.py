@@ -27,8 +27,9 @@ from kube32_sim.apiserver.server.certificate_authority import issue_server_certi
 from kube32_sim.client import CONFIG_MAPS, NODES, SECRETS, SERVICE_ACCOUNTS, Resource
 from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import Access
-from kube32_sim.cluster.credentials import ensure_ca, get_last_revision
+from kube32_sim.cluster.credentials import ensure_ca
 from kube32_sim.cluster.engine import Engine
+from kube32_sim.cluster.initial_state import get_last_revision
 from kube32_sim.options import ServeOptions
 from kube32_sim.storage.memory import MemoryStore
 from kube32_sim.storage.objects import Event
@@ -235,7 +236,7 @@ async def test_certificate_for_wildcard_host_covers_hostname_and_local_ips(monke
         chains.append(issue_server_certificate(hosts, now, authority)[0])
         return original(hosts, now, authority)
 
-    monkeypatch.setattr("kube32_sim.cluster.dependencies.create_self_signed_context", recording_context)
+    monkeypatch.setattr("kube32_sim.cluster.credentials.create_self_signed_context", recording_context)
     options = ServeOptions(host="0.0.0.0", port=0, nodes=0, controllers="none", tls_self_signed=True)
     async with Engine(options) as cluster:
         assert cluster.url == f"https://0.0.0.0:{cluster.port}"

@@ -45,7 +45,7 @@ class AdjustableClock(VirtualClock):
 
 @pytest.fixture(params=["heartbeat writer", "regular writes"])
 async def cluster(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Engine]:
-    monkeypatch.setattr("kube32_sim.cluster.dependencies.VirtualClock", AdjustableClock)
+    monkeypatch.setattr("kube32_sim.cluster.initial_state.VirtualClock", AdjustableClock)
     if request.param == "regular writes":
         monkeypatch.setattr(LocalClient, "heartbeat_writer", lambda *_: None)
     async with Engine(nodes=2, clock="virtual") as started:

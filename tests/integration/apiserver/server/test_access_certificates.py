@@ -189,7 +189,7 @@ def test_configure_tls_requires_tls_1_2_and_disables_renegotiation() -> None:
 async def test_self_signed_server_applies_tls_settings(monkeypatch: pytest.MonkeyPatch) -> None:
     seen: list[object] = []
     monkeypatch.setattr(
-        "kube32_sim.cluster.dependencies.configure_tls", lambda context, authorities: seen.append(authorities)
+        "kube32_sim.cluster.credentials.configure_tls", lambda context, authorities: seen.append(authorities)
     )
     async with Engine(nodes=0, controllers="none", tls_self_signed=True):
         assert seen == [None]

@@ -178,7 +178,7 @@ async def test_controllers_report_passes_and_work_duration(virtual_cluster: Engi
 
 async def test_label_values_are_escaped(bare: Engine, wire: RawConnection) -> None:
     hostile = 'a"b\\c\nd'
-    bare._components.backend.metrics.scheduling.attempts[hostile] = 1
+    bare._components.api.metrics.scheduling.attempts[hostile] = 1
     assert (await scrape(wire)).sum("scheduler_schedule_attempts_total", result=hostile) == 1
 
 

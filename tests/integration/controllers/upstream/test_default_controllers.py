@@ -55,7 +55,7 @@ async def test_default_cluster_has_ttls_and_finalizer_without_starting_their_con
     async with Engine(profile="kubernetes", clock="virtual") as cluster:
         assert await list_ttls(cluster) == {"0"}
         assert (await list_objects(cluster, SERVICE_CIDRS))["kubernetes"]["metadata"]["finalizers"]
-        assert cluster._components.backend.metrics.controllers.keys().isdisjoint(("ttl", "service-cidr"))
+        assert cluster._components.api.metrics.controllers.keys().isdisjoint(("ttl", "service-cidr"))
         await cluster.client.delete(SERVICE_CIDRS, "", "kubernetes")
         assert get_conditions((await list_objects(cluster, SERVICE_CIDRS))["kubernetes"])[0]["reason"] == "Terminating"
 

@@ -8,7 +8,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig
 from kube32_sim.apiserver.admission.plugins.pod_security import POD_TEMPLATE_PATHS
 from kube32_sim.cluster.controller_table import CONTROLLERS
-from kube32_sim.cluster.wiring import build_admission_config
+from kube32_sim.cluster.registry_factory import build_admission_config
 from kube32_sim.options import ServeOptions
 from tests.support import admission
 from tests.support.objects import job, pod

@@ -8,7 +8,7 @@ import pytest
 
 from kube32_sim.apis import unreconciled_kinds
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig
-from kube32_sim.cluster.wiring import build_admission_config
+from kube32_sim.cluster.registry_factory import build_admission_config
 from kube32_sim.options import ServeOptions
 from tests.support import admission
 from tests.support.strategies import TABLE

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from kube32_sim.apimachinery.group_resources import CRDS
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import build_service_account_user
+from kube32_sim.apimachinery.util.tasks import Stoppable
 from kube32_sim.apimachinery.warning_log import WarningLog
 from kube32_sim.apiserver.bootstrap import create_rules_writer
 from kube32_sim.apiserver.endpoints.non_resource import NonResourceHandler
@@ -15,14 +16,15 @@ from kube32_sim.apiserver.registry.custom_types import CRDController
 from kube32_sim.apiserver.registry.rbac import AGGREGATION_MANAGER, ClusterRoleAggregator, build_rbac_authorizer
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.server.handler import ApiHandler
-from kube32_sim.cluster.backend import ApiBackend, build_backend
+from kube32_sim.cluster.callbacks import ClusterCallbacks
 from kube32_sim.cluster.controller_manager import CONTROLLER_MANAGER, create_scheduler
-from kube32_sim.cluster.dependencies import ClusterDependencies
+from kube32_sim.cluster.fault_file import load_faults
 from kube32_sim.cluster.handler_factory import build_handlers
-from kube32_sim.cluster.parts import ClusterCallbacks, SimulationParts
+from kube32_sim.cluster.in_process_api import InProcessApi, build_in_process_api
+from kube32_sim.cluster.initial_state import InitialState
 from kube32_sim.cluster.profile import Profile
 from kube32_sim.cluster.sim_resources import SimResources
-from kube32_sim.cluster.wiring import Stoppable, load_faults
+from kube32_sim.cluster.simulation import SimulationParts
 from kube32_sim.features.clock.external_kubelets import ExternalKubelets
 from kube32_sim.features.hints.faked_status import FakedStatusHook
 from kube32_sim.features.hints.missing_logs import MissingLogs
@@ -40,7 +42,7 @@ from kube32_sim.storage.interface import Store
 class Components:
     """The parts that exist for as long as a cluster runs, unlike its controllers and kubelets."""
 
-    backend: ApiBackend
+    api: InProcessApi
     simulation: SimulationParts
     clock_resource: Stoppable
     handler: ApiHandler
@@ -50,7 +52,7 @@ class Components:
 
 
 def build_components(
-    options: ServeOptions, profile: Profile, deps: ClusterDependencies, callbacks: ClusterCallbacks
+    options: ServeOptions, profile: Profile, state: InitialState, callbacks: ClusterCallbacks
 ) -> Components:
     """Build a cluster's components. This starts no task and writes nothing to the store.
 
@@ -62,59 +64,59 @@ def build_components(
         # The runtime writes to the registry's logs, so it is created after this hook.
         return runtime.find_local_rule(pod, container, "container") is not None
 
-    scheduler = create_scheduler(options, profile, deps.store)
+    scheduler = create_scheduler(options, profile, state.store)
     warning_log = WarningLog()
-    external_kubelets = ExternalKubelets(deps.store, deps.clock, warning_log)
+    external_kubelets = ExternalKubelets(state.store, state.clock, warning_log)
     faked_statuses = FakedStatusHook(
-        deps.store,
+        state.store,
         has_local_kubelet=callbacks.has_local_kubelet,
         controllers=profile.controllers,
         own_managers=(CONTROLLER_MANAGER, KUBELET),
         upstream=options.profile_choice.is_upstream,
     )
-    backend = build_backend(
-        options, profile, deps, scheduler, extra_hooks=[external_kubelets, faked_statuses], runs_locally=runs_locally
+    api = build_in_process_api(
+        options, profile, state, scheduler, extra_hooks=[external_kubelets, faked_statuses], runs_locally=runs_locally
     )
-    registry = backend.registry
+    registry = api.registry
     faults = load_faults(options, registry)
     faults.on_recovery = external_kubelets.note_recovery
-    runtime = _build_runtime(options, profile, deps, registry)
+    runtime = _build_runtime(options, profile, state, registry)
     simulation = SimulationParts(
         runtime=runtime,
         executor=ContainerExecutor(runtime),
         external_kubelets=external_kubelets,
-        clients=ClientActivity(deps.store, is_dormant=not deps.clock.is_lockstep),
-        lease_watches=LeaseWatches(deps.store, deps.clock),
+        clients=ClientActivity(state.store, is_dormant=not state.clock.is_lockstep),
+        lease_watches=LeaseWatches(state.store, state.clock),
         faults=faults,
         missing_logs=MissingLogs(registry, options.election, callbacks.is_leader),
         warning_log=warning_log,
     )
-    clock_resource = SimResources(options, profile, deps, backend, simulation, callbacks).register()
-    handler, non_resource_handler = build_handlers(options, profile, deps, backend, simulation, callbacks)
+    clock_resource = SimResources(options, profile, state, api, simulation, callbacks).register()
+    handler, non_resource_handler = build_handlers(options, profile, state, api, simulation, callbacks)
     return Components(
-        backend=backend,
+        api=api,
         simulation=simulation,
         clock_resource=clock_resource,
         handler=handler,
         non_resource_handler=non_resource_handler,
         crd_controller=_build_crd_controller(registry, handler),
-        role_aggregator=_build_role_aggregator(deps.store, backend.client),
+        role_aggregator=_build_role_aggregator(state.store, api.client),
     )
 
 
 def _build_runtime(
-    options: ServeOptions, profile: Profile, deps: ClusterDependencies, registry: Registry
+    options: ServeOptions, profile: Profile, state: InitialState, registry: Registry
 ) -> ContainerRuntime:
-    if deps.logs:
-        registry.logs.restore(deps.logs)
+    if state.logs:
+        registry.logs.restore(state.logs)
     runtime = ContainerRuntime(
-        deps.clock,
+        state.clock,
         registry.logs,
         strict=profile.api.strict,
         fails_unsimulated=options.on_unsimulated == "fail",
     )
-    runtime.follow_store(deps.store)
-    runtime.skipped_programs = SkippedPrograms(deps.store, build_rbac_authorizer)
+    runtime.follow_store(state.store)
+    runtime.skipped_programs = SkippedPrograms(state.store, build_rbac_authorizer)
     return runtime
 
 

@@ -21,7 +21,7 @@ from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.write import KindHook
 from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.cluster.controller_manager import create_recorder
-from kube32_sim.cluster.dependencies import ClusterDependencies
+from kube32_sim.cluster.initial_state import InitialState
 from kube32_sim.cluster.profile import Profile
 from kube32_sim.cluster.registry_factory import build_registry
 from kube32_sim.options import ServeOptions
@@ -29,7 +29,7 @@ from kube32_sim.storage.watch import WatchBroadcaster
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class ApiBackend:
+class InProcessApi:
     """The registry, and the parts that use it without HTTP. `scheduler` is None if scheduling is disabled."""
 
     registry: Registry
@@ -41,26 +41,26 @@ class ApiBackend:
     metrics: ClusterMetrics
 
 
-def build_backend(
+def build_in_process_api(
     options: ServeOptions,
     profile: Profile,
-    deps: ClusterDependencies,
+    state: InitialState,
     scheduler: Scheduler | None,
     *,
     extra_hooks: Sequence[KindHook] = (),
     instead_of_webhooks: WebhookStandIn | None = None,
     runs_locally: Callable[[JsonObject, JsonObject], bool] = lambda pod, container: False,
-) -> ApiBackend:
+) -> InProcessApi:
     """Build the API of a cluster or of a preview's copy. See `build_registry` for the keyword arguments."""
-    store = deps.store
+    store = state.store
     if not profile.api.kube32_group:
-        remove_kube32_types(deps.table)
+        remove_kube32_types(state.table)
     if profile.api.lenient:
-        enable_leniency(deps.table)
-    broadcaster = WatchBroadcaster(store, deps.clock)
+        enable_leniency(state.table)
+    broadcaster = WatchBroadcaster(store, state.clock)
     http_broadcaster = broadcaster
     if store.defers_durability:  # HTTP clients must not see a write that can still be rolled back.
-        http_broadcaster = WatchBroadcaster(store, deps.clock, durable_only=True)
+        http_broadcaster = WatchBroadcaster(store, state.clock, durable_only=True)
     metrics = ClusterMetrics(scheduler)
 
     def record_creation_event(pod: JsonObject) -> None:
@@ -70,7 +70,7 @@ def build_backend(
 
     pod_binding = None
     if isinstance(scheduler, BoardScheduler):
-        pod_binding = PodBindingHook(store, scheduler, record_creation_event, deps.clock.crashes)
+        pod_binding = PodBindingHook(store, scheduler, record_creation_event, state.clock.crashes)
     if isinstance(scheduler, KestrelScheduler):
         # Import this only for Kestrel, so that clusters with another scheduler start faster.
         from kube32_sim.features.boards.kestrel_warnings import KestrelWarningHook
@@ -79,8 +79,8 @@ def build_backend(
     registry = build_registry(
         options=options,
         profile=profile,
-        deps=deps,
-        authorizer=_build_authorizer(options, deps),
+        state=state,
+        authorizer=_build_authorizer(options, state),
         broadcasters={broadcaster, http_broadcaster},
         pod_binding=pod_binding,
         has_scheduler=scheduler is not None,
@@ -89,8 +89,8 @@ def build_backend(
         instead_of_webhooks=instead_of_webhooks,
     )
     client = LocalClient(registry, broadcaster)
-    recorder = create_recorder(client, deps.clock)
-    return ApiBackend(
+    recorder = create_recorder(client, state.clock)
+    return InProcessApi(
         registry=registry,
         broadcaster=broadcaster,
         http_broadcaster=http_broadcaster,
@@ -101,11 +101,11 @@ def build_backend(
     )
 
 
-def _build_authorizer(options: ServeOptions, deps: ClusterDependencies) -> Authorizer:
+def _build_authorizer(options: ServeOptions, state: InitialState) -> Authorizer:
     """Build the authorizer that `--authorization-mode` selects.
 
     If that option is not set, users with a static token or a client certificate have full access.
     """
     allow_all = not options.authorization_mode
-    superusers = [user.name for user in (deps.credentials.users_by_token or {}).values()] if allow_all else []
-    return build_authorizer(options.authorization_modes, deps.store, superusers, allow_certificates=allow_all)
+    superusers = [user.name for user in (state.credentials.users_by_token or {}).values()] if allow_all else []
+    return build_authorizer(options.authorization_modes, state.store, superusers, allow_certificates=allow_all)

@@ -1,9 +1,8 @@
-"""Build a cluster's store, clock, ID generator and credentials."""
+"""Open or copy the state from which a cluster starts: its store, clock, ID generator and credentials."""
 
 from __future__ import annotations
 
 import logging
-import ssl
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from functools import partial
@@ -16,26 +15,13 @@ from kube32_sim.apimachinery.clock.ticking import TickingClock
 from kube32_sim.apimachinery.clock.timestamps import parse_time, round_to_micros
 from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apimachinery.resources import ResourceTable
-from kube32_sim.apimachinery.users import ADMIN, User
-from kube32_sim.apimachinery.util.hosts import list_certificate_hosts
 from kube32_sim.apimachinery.util.ids import IdGenerator
+from kube32_sim.apimachinery.util.tasks import Stoppable
 from kube32_sim.apis.builtin import build_builtin_table
-from kube32_sim.apiserver.authentication.authenticator import read_tokens, select_kubeconfig_token
-from kube32_sim.apiserver.authentication.client_certificates import configure_tls, trust_client_ca
 from kube32_sim.apiserver.authentication.credentials import Credentials
 from kube32_sim.apiserver.server.exposure import warn_if_world_readable
-from kube32_sim.apiserver.server.tls import create_self_signed_context, load_context_from_files
-from kube32_sim.cluster.credentials import (
-    ensure_admin_token,
-    ensure_ca,
-    ensure_signing_key,
-    get_last_revision,
-    is_credential,
-    reissue_stored_tokens,
-)
-from kube32_sim.cluster.profile import resolve_profile
+from kube32_sim.cluster.credentials import is_credential, load_credentials, reissue_stored_tokens
 from kube32_sim.cluster.store_factory import apply_stored_options, ensure_options, open_store
-from kube32_sim.cluster.wiring import Stoppable
 from kube32_sim.features.why.journal import Journal
 from kube32_sim.options import ServeOptions
 from kube32_sim.storage.clone import ClonedStore
@@ -47,7 +33,7 @@ log = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class ClusterDependencies:
+class InitialState:
     """The state that a cluster is built on.
 
     Attributes:
@@ -106,7 +92,7 @@ def _build_clock(options: ServeOptions, start: float | None = None) -> Clock:
     return VirtualClock() if start is None else VirtualClock(start)
 
 
-async def build_dependencies(options: ServeOptions) -> ClusterDependencies:
+async def open_state(options: ServeOptions) -> InitialState:
     """Open the store and create the clock, ID generator and credentials from the options.
 
     Raises StoreError, StoreUnavailableError, OptionError or OSError. The store is closed if any step fails.
@@ -118,12 +104,12 @@ async def build_dependencies(options: ServeOptions) -> ClusterDependencies:
         options = await ensure_options(store, options)
         if options.store_config.kind == "sqlite":
             warn_if_world_readable("--store", options.store_config.path)
-        return ClusterDependencies(
+        return InitialState(
             clock=clock,
             store=store,
             ids=_build_id_generator(options, store),
             table=table,
-            credentials=await _load_credentials(options, store),
+            credentials=await load_credentials(options, store),
             journal=Journal(clock, was_rolled_back=store.was_rolled_back),
             closers=(_StoreCloser(store, clock),),
             options=options,
@@ -133,9 +119,9 @@ async def build_dependencies(options: ServeOptions) -> ClusterDependencies:
         raise
 
 
-async def copy_dependencies(
+async def copy_state(
     options: ServeOptions, template_store: Store, template_clock: Clock, template_logs: LogStore
-) -> ClusterDependencies:
+) -> InitialState:
     """Return what a restart would find in a template's store, with the template's logs and new credentials."""
     # Let the template finish the work that is due, so that the copy does not start halfway through it.
     await template_clock.wait_until_idle()
@@ -148,9 +134,9 @@ async def copy_dependencies(
     assert isinstance(template_store, MemoryStore)  # Every backend subclasses MemoryStore.
     store = ClonedStore(template_store, table, clock, omit_private=is_credential)
     logs = template_logs.export()
-    credentials = await _load_credentials(options, store)
+    credentials = await load_credentials(options, store)
     await reissue_stored_tokens(store, credentials.key)
-    return ClusterDependencies(
+    return InitialState(
         clock=clock,
         store=store,
         ids=_build_id_generator(options, store),
@@ -167,39 +153,6 @@ def _build_id_generator(options: ServeOptions, store: Store) -> IdGenerator:
     return IdGenerator(seed, get_last_revision(store))
 
 
-async def _load_credentials(options: ServeOptions, store: Store) -> Credentials:
-    users_by_token, token = await _load_tokens(options, store)
-    key = await ensure_signing_key(store, options)
-    context, ca = await _build_server_tls(options, store)
-    authority = None
-    if context is not None and "csrsigning" in resolve_profile(options).controllers:
-        authority = await ensure_ca(store, RealClock().now())
-        trust_client_ca(context, authority.certificate.decode())
-    return Credentials(users_by_token=users_by_token, token=token, key=key, context=context, ca=ca, authority=authority)
-
-
-async def _load_tokens(options: ServeOptions, store: Store) -> tuple[dict[bytes, User] | None, str]:
-    if options.token_file is not None:
-        tokens = read_tokens(options.token_file)
-        return tokens, select_kubeconfig_token(tokens, options).decode()
-    if options.tls:
-        token = await ensure_admin_token(store)
-        return {token.encode(): ADMIN}, token
-    return None, ""
-
-
-async def _build_server_tls(options: ServeOptions, store: Store) -> tuple[ssl.SSLContext | None, bytes | None]:
-    """Return the server's TLS context and the PEM certificate that clients trust. Both are None without TLS."""
-    if options.tls_cert is not None and options.tls_key is not None:
-        context, ca = load_context_from_files(options.tls_cert, options.tls_key)
-    elif options.requires_authentication:  # kubectl sends a token only over TLS.
-        # Clients validate certificates against real time, so do not use the virtual clock.
-        now = RealClock().now()
-        authority = await ensure_ca(store, now)
-        context, ca = create_self_signed_context(
-            list_certificate_hosts(options.host, options.allowed_hosts), now, authority
-        )
-    else:
-        return None, None
-    configure_tls(context, options.client_ca_file)
-    return context, ca
+def get_last_revision(store: Store) -> int:
+    """Return the store's current revision, or 0 if the store contains no objects."""
+    return store.revision if any(map(store.count, store.list_group_resources())) else 0

@@ -1,0 +1,25 @@
+"""Load the fault scenario of `--faults`."""
+
+from __future__ import annotations
+
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.util.special_files import read_with_timeout
+from kube32_sim.apiserver.registry.registry import Registry
+from kube32_sim.features.faults.resource import FaultScenarioResource
+from kube32_sim.options import OptionError, ServeOptions
+
+
+def load_faults(options: ServeOptions, registry: Registry) -> FaultScenarioResource:
+    """Create the FaultScenario resource and load `--faults`, if set. Raise OptionError if the file is invalid."""
+    faults = FaultScenarioResource(registry.clock, registry.table)
+    if options.faults is not None:
+        # A late import saves about 6 ms for clusters without API faults.
+        from kube32_sim.features.faults.scenario import decode_scenario, format_error
+
+        try:
+            faults.set(decode_scenario(read_with_timeout(options.faults)))
+        except OSError as error:
+            raise OptionError(f"--faults {options.faults}: {error.strerror}") from error
+        except ApiError as error:
+            raise OptionError(f"--faults {options.faults}: {format_error(error)}") from error
+    return faults
