@@ -26,7 +26,8 @@ from kube32_sim.apiserver.metrics.requests import RequestMetrics
 from kube32_sim.apiserver.registry.custom_types import API_SERVER_MANAGER
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.tokens import BearerTokenAuthenticator
-from kube32_sim.apiserver.server.handler import ApiHandler, Middleware
+from kube32_sim.apiserver.server.extensions import Middleware
+from kube32_sim.apiserver.server.handler import ApiHandler
 from kube32_sim.client import SECRETS
 from kube32_sim.cluster.callbacks import ClusterCallbacks
 from kube32_sim.cluster.in_process_api import InProcessApi
