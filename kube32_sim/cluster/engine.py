@@ -2,45 +2,34 @@
 
 from __future__ import annotations
 
-import logging
-from collections.abc import Awaitable, Callable, Sequence
-from contextlib import AsyncExitStack
+from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeVar, Unpack, cast
-
-from kube32_controllers.common.node_monitor import NodeMonitorBase
+from typing import TYPE_CHECKING, Any, Unpack, cast
 
 from kube32_sim.apimachinery.group_resources import CLUSTER_ROLES, NAMESPACES
 from kube32_sim.apimachinery.mock_defenses.unmocked import timedelta
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.durations import to_seconds
 from kube32_sim.apimachinery.util.hosts import format_url_host, get_client_host
-from kube32_sim.apimachinery.util.tasks import Stoppable, cancel_and_wait
+from kube32_sim.apimachinery.util.tasks import Stoppable
 from kube32_sim.apimachinery.util.usage_errors import UsageValueError
 from kube32_sim.apiserver.bootstrap import (
-    bootstrap,
-    ensure_config_maps,
     ensure_default_roles,
-    ensure_endpoints,
-    ensure_storage_class,
 )
-from kube32_sim.apiserver.registry.custom_types import API_SERVER_MANAGER
-from kube32_sim.apiserver.registry.policies import sync_policy_statuses
 from kube32_sim.apiserver.server.app import ApiServer
 from kube32_sim.apiserver.server.exposure import check_exposure
 from kube32_sim.client.kubeconfig import Access, check_kubeconfig_path, warn_about_missing_namespaces, write_kubeconfig
-from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.cluster.assembly import Components, build_components
 from kube32_sim.cluster.behavior_file import apply_behaviors, read_behavior_file
 from kube32_sim.cluster.callbacks import ClusterCallbacks
-from kube32_sim.cluster.controller_manager import ControllerManager, create_recorder
+from kube32_sim.cluster.control_loops import ControlLoops
 from kube32_sim.cluster.copy_options import derive_copy_options
+from kube32_sim.cluster.default_objects import DefaultObjects
 from kube32_sim.cluster.fleet_edits import apply_fleet, check_fleet, read_fleet_record
+from kube32_sim.cluster.history import History
 from kube32_sim.cluster.initial_state import InitialState, copy_state, open_state
-from kube32_sim.cluster.leadership import LeaderCandidate
-from kube32_sim.cluster.local_kubelets import LocalKubelets
 from kube32_sim.cluster.profile import resolve_profile
 from kube32_sim.cluster.store_factory import record_scheduler, to_startup_error
 from kube32_sim.cluster.stored_nodes import record_node_options, warn_about_dropped_nodes
@@ -52,16 +41,7 @@ from kube32_sim.options.platforms import require_posix
 from kube32_sim.storage.interface import StoreUnavailableError
 
 if TYPE_CHECKING:
-    from kube32_sim.features.history.event_log import EventLog
-    from kube32_sim.features.history.name_log import NameLog
-    from kube32_sim.features.history.request_log import RequestLog
-    from kube32_sim.features.why.upcoming import Forecast
     from kube32_sim.kubelet.runtime.local.rules import LocalRule
-
-
-T = TypeVar("T")
-
-log = logging.getLogger("kube32_sim")
 
 
 class Engine:
@@ -83,15 +63,9 @@ class Engine:
         if self.options.board_file is not None:
             self.profile.load_node_types()  # Reject an invalid file before the store is opened.
         self.port = 0
-        self.candidate: LeaderCandidate | None = None
         self.template: Engine | None = None
         self._ready = False
         self._fleet_names: list[str] = []
-        self._request_log: RequestLog | None = None
-        self._event_log: EventLog | None = None
-        self._name_log: NameLog | None = None
-        self._is_new_store = True
-        self._latest_controllers: tuple[ControllerManager, LocalKubelets] | None = None
         self._stop_stack: list[Stoppable] = []
 
     async def start(self) -> None:
@@ -131,17 +105,17 @@ class Engine:
         if state.options is not None:
             self.options = state.options
             self.profile = resolve_profile(self.options)
+        self.loops = ControlLoops(self.options, self.profile, state)
         callbacks = ClusterCallbacks(
-            run_exclusive=self._run_exclusive,
+            run_exclusive=self.loops.run_exclusive,
             advance=lambda seconds, warn: advance_clock(self.programs, seconds, warn, is_remote=True),
             is_ready=lambda: self._ready,
-            is_leader=self._is_leader,
-            create_forecast=self.create_forecast,
+            is_leader=self.loops.is_leader,
+            create_forecast=self.loops.create_forecast,
             list_fleet_names=lambda: self._fleet_names,
-            has_local_kubelet=self._has_local_kubelet,
+            has_local_kubelet=self.loops.has_local_kubelet,
         )
         self._expose(state, build_components(self.options, self.profile, state, callbacks))
-        self._is_new_store = not self.store.count(NAMESPACES)
         if template is not None:  # A behavior that a test has set on the template may affect only a copy's containers.
             self.runtime.behaviors.unused = template.runtime.behaviors.unused
 
@@ -159,12 +133,13 @@ class Engine:
         await record_node_options(self.store, self.options)
         if "scheduler" in self.profile.controllers:
             await record_scheduler(self.store, self.options.profile_choice)
-        await self._ensure_default_objects()
+        defaults = DefaultObjects(self.options, self.profile, state, self._components, self.port)
+        await defaults.ensure()
         if "RBAC" in self.options.authorization_modes:
             await ensure_default_roles(self.registry)
         await apply_behaviors(self.client, behaviors)
         await self._apply_fleet(fleet)
-        await self._start_background_work()
+        await self._start_background_work(defaults)
         await self._finish_startup(server)
 
     def _read_fleet(self) -> dict[str, JsonObject]:
@@ -211,25 +186,10 @@ class Engine:
             handler=self.handler,
             reaction_time=self.options.reaction_time,
         )
+        inherited = self.template.history if self.template else None
+        self.history: History = History(components, strict=self.profile.api.strict, template=inherited)
         self._credentials = state.credentials
         self._components = components
-
-    async def _ensure_default_objects(self) -> None:
-        client = self.client.with_identity(API_SERVER_MANAGER)
-        api = self.profile.api
-        await bootstrap(
-            client,
-            self.registry,
-            network=self.options.service_network,
-            port=self.port,
-            extra_namespaces=api.extra_namespaces,
-            service=not api.strict,
-            protect_service_cidr="service-cidr" in self.profile.controllers,
-        )
-        if api.system_config_maps:
-            await ensure_config_maps(client, self.store, ca=self._credentials.ca_text, now=self.clock.now_rfc3339())
-        if "persistentvolume-binder" in self.profile.controllers:
-            await ensure_storage_class(client, self.store)
 
     async def _start_server(self) -> ApiServer:
         """Start serving, and set `server`, `port`, `url` and `access`."""
@@ -252,71 +212,14 @@ class Engine:
         self.access = Access(client_url, self._credentials.token, self._credentials.ca)
         return server
 
-    async def _start_background_work(self) -> None:
+    async def _start_background_work(self, defaults: DefaultObjects) -> None:
         if "clusterrole-aggregation" in self.profile.controllers:
             # Add the hook only now, so that the default roles are aggregated once instead of after each write.
             self.registry.add_post_write_hook(CLUSTER_ROLES, self._components.role_aggregator.sync)
-        await self._resume_unfinished_work()
+        await defaults.resume_unfinished_work()
         self.recorder.start()
         self._stop_stack.append(self.recorder)
-        await self._start_controllers()
-
-    async def _start_controllers(self) -> None:
-        """Start the controllers and kubelets, or defer them until this replica leads."""
-        if self.options.leader_election_enabled:
-            self.candidate = LeaderCandidate(
-                election=self.options.election,
-                store=self.store,
-                client=self.client,
-                clock=self.clock,
-                ids=self.ids,
-                recorder=self.recorder,
-                port=self.port,
-                start_term=self._start_term,
-            )
-            self.candidate.start()
-            self._stop_stack.append(self.candidate)
-            # A lone server wins, and must not be ready before its nodes have registered.
-            await self.candidate.elector.wait_for_first_election()
-            return
-        self.controller_manager, kubelets = self._create_controllers(self.recorder)
-        self.controller_manager.start()
-        self._stop_stack += [self.controller_manager, kubelets]
-        await kubelets.start()
-
-    def _create_controllers(self, recorder: EventRecorder) -> tuple[ControllerManager, LocalKubelets]:
-        """Create the controllers and kubelets without starting them. Each leadership term gets new ones."""
-        if self.options.store_config.kind != "memory":
-            self.missing_logs.record_takeover()
-        kubelets = LocalKubelets(
-            options=self.options,
-            profile=self.profile,
-            store=self.store,
-            client=self.client,
-            clock=self.clock,
-            ids=self.ids,
-            runtime=self.runtime,
-        )
-        manager = ControllerManager(
-            options=self.options,
-            scheduler=self.scheduler,
-            table=self.registry.table,
-            store=self.store,
-            client=self.client,
-            recorder=recorder,
-            clock=self.clock,
-            ca=self._credentials.ca_text,
-            key=self._credentials.key,
-            authority=self._credentials.authority,
-            authorizer=self.registry.authorizer,
-            cluster_metrics=self._components.api.metrics,
-            find_local_lease=kubelets.find_lease,
-            external_heartbeats=self.external_kubelets,
-            get_api_outage_time=self.faults.get_last_outage_time,
-        )
-        self.external_kubelets.follow(manager.find_controller(NodeMonitorBase))  # type: ignore[type-abstract]
-        self._latest_controllers = manager, kubelets
-        return manager, kubelets
+        await self.loops.start(self._components, defaults, self._stop_stack)
 
     async def _finish_startup(self, server: ApiServer) -> None:
         # The server is already on the stack in case startup fails. Push it again, so that a normal shutdown
@@ -331,51 +234,6 @@ class Engine:
         # Start last, so that a slow startup does not use up simulated time.
         self.clock.start()
         self._stop_stack.append(self.clock)
-
-    async def _run_exclusive(self, work: Callable[[], Awaitable[T]]) -> T:
-        """Run `work` and return its result, pausing the leader's controllers if leader election is enabled."""
-        return await (work() if self.candidate is None else self.candidate.run_exclusive(work))
-
-    def _is_leader(self) -> bool | None:
-        return None if self.candidate is None else self.candidate.elector.is_leader
-
-    def _has_local_kubelet(self, name: str) -> bool:
-        return self._latest_controllers is not None and self._latest_controllers[1].find_lease(name) is not None
-
-    async def _start_term(self, stack: AsyncExitStack) -> None:
-        """Start what runs only while this replica is the leader. Closing `stack` stops it in reverse order."""
-        recorder = create_recorder(self.client, self.clock)
-        manager, kubelets = self._create_controllers(recorder)
-        await self._on_started_leading()
-        recorder.start()
-        stack.push_async_callback(recorder.stop)
-        recovery = self.clock.spawn(self._components.crd_controller.recovery.run(), "leader background work")
-        stack.push_async_callback(cancel_and_wait, recovery)
-        stack.push_async_callback(manager.stop)
-        manager.start()
-        stack.push_async_callback(kubelets.stop)
-        await kubelets.start()
-
-    async def _on_started_leading(self) -> None:
-        self.runtime.volumes.forget_all()
-        await self._components.crd_controller.start()
-        await self._ensure_default_objects()
-        await self._resume_unfinished_work()
-
-    async def _resume_unfinished_work(self) -> None:
-        """Complete work that an earlier process left unfinished.
-
-        Unless the API is in strict mode, also publish the API server's endpoints.
-        """
-        if "clusterrole-aggregation" in self.profile.controllers:
-            await self._components.role_aggregator.start()
-        if "validatingadmissionpolicy-status" in self.profile.controllers:
-            await sync_policy_statuses(self.registry)  # custom resource types are registered by now
-        now = self.clock.now_rfc3339()
-        if self.registry.service_allocation is not None:
-            await self.registry.service_allocation.repair(now)
-        if not self.profile.api.strict:
-            await ensure_endpoints(self.store, self.ids, now, self.options.host, self.port)
 
     def copy(self, **fields: Unpack[OptionKeywords]) -> Engine:
         """Return an engine that starts as a copy of this one, on the same event loop. `Kube32.copy` has the rules."""
@@ -439,53 +297,6 @@ class Engine:
         """Return the `time.monotonic()` at which the last HTTP request arrived, or -inf if there has been none."""
         return self.handler.last_request_time
 
-    def create_forecast(self) -> Forecast | None:
-        """Return the upcoming changes that `kube32-sim why` reports, such as evictions.
-
-        If several servers share an etcd, only the leader knows these changes. The others return None.
-        """
-        # A late import saves about 10 ms for `serve`.
-        from kube32_sim.features.why.upcoming import Forecast
-
-        if self._latest_controllers is None or self._is_leader() is False:
-            return None
-        manager, kubelets = self._latest_controllers
-        return Forecast(self.store, self.clock.now(), manager, self.external_kubelets, kubelets.list_backoffs)
-
-    def log_requests(self) -> RequestLog:
-        """Return the log of clients' requests. Logging begins with the first call."""
-        # A late import saves about 3 ms for `serve`.
-        from kube32_sim.features.history.request_log import RequestLog
-
-        if self._request_log is None:
-            self._request_log = RequestLog(self.registry.table, self.clock, self.log_names())
-            self.handler.observer = self._request_log
-            self.runtime.on_warning = self._request_log.add_warning
-        return self._request_log
-
-    def log_events(self) -> EventLog:
-        """Return the log of the Events that the server has expired or dropped. Logging begins with the first call."""
-        from kube32_sim.features.history.event_log import EventLog  # `serve` does not need this module.
-
-        if self._event_log is None:
-            self._event_log = EventLog(self.store, strict=self.profile.api.strict)
-        return self._event_log
-
-    def log_names(self) -> NameLog:
-        """Return the log of the names that the cluster has seen. Logging begins with the first call."""
-        from kube32_sim.features.history.name_log import NameLog  # `serve` does not need this module.
-
-        if self._name_log is None:
-            inherited = self.template.log_names() if self.template else None
-            self._name_log = NameLog(self.store, inherited, is_new_store=self._is_new_store)
-        return self._name_log
-
-    def warn(self, subject: str, text: str) -> None:
-        """Log a warning about a call such as `advance`. Under pytest, it also appears in the summary."""
-        log.warning("%s: %s", subject, text)
-        if self._request_log is not None:
-            self._request_log.add_warning(subject, text)
-
     async def settle(
         self, *, quiet: str | float | timedelta | None = None, timeout: str | float | timedelta | None = None
     ) -> None:
@@ -509,7 +320,7 @@ class Engine:
             await settle_with_clients(
                 settle=self.clock.settle,
                 has_undelivered_events=self.handler.streams.has_unsent_events,
-                requests=self.log_requests(),
+                requests=self.history.log_requests(),
                 quiet=quiet_seconds,
                 timeout=quiet_seconds + DEFAULT_TIMEOUT if timeout is None else to_seconds(timeout),
             )
@@ -530,7 +341,7 @@ class Engine:
             ClockNotVirtualError: The cluster uses the real clock.
             ValueError: The duration is invalid.
         """
-        now = await advance_clock(self.programs, to_seconds(duration), partial(self.warn, "advance"))
+        now = await advance_clock(self.programs, to_seconds(duration), partial(self.history.warn, "advance"))
         await self.store.persist_time(now)
 
     async def __aenter__(self) -> Engine:

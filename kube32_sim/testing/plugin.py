@@ -210,7 +210,7 @@ def _warn_about_ignored_parameters(item: pytest.Item) -> None:
 def _iter_used_clusters(item: pytest.Item, fixture_values: Mapping[str, object]) -> Iterator[FixtureCluster]:
     """Yield the running clusters that a test uses."""
     for entry in item.config.stash[CLUSTERS]:
-        has_requests = entry.engine.log_requests().count > entry.first_request
+        has_requests = entry.engine.history.log_requests().count > entry.first_request
         is_used = entry.fixture in getattr(item, "fixturenames", ()) or (
             (item.config.option.kube32_cluster or item.config.option.kube32_kind) and has_requests
         )
@@ -294,7 +294,7 @@ def pytest_runtest_teardown(item: pytest.Item, nextitem: pytest.Item | None) -> 
     item.config.stash[WARNINGS] = []
     clock_warning = describe_unskipped_timers(clusters)
     for entry in clusters:
-        request_log = entry.engine.log_requests()
+        request_log = entry.engine.history.log_requests()
         entry.first_request = request_log.count
         request_log.logs_read.clear()
         entry.engine.faults.injections.clear()

@@ -96,7 +96,7 @@ async def describe_cluster(engine: Engine, first_request: int, failure: str = ""
     `first_request` is the count of the cluster's request log when the test began. A command that is not run is left
     out if the text of the test's `failure` already mentions it.
     """
-    requests = engine.log_requests().list_requests(after=first_request)
+    requests = engine.history.log_requests().list_requests(after=first_request)
     pods = (await engine.client.list(PODS)).items
     events = await list_events(engine)
     events = [event for event in events if event.get("type") == "Warning" and not unsimulated.is_notice(event)]
@@ -114,7 +114,7 @@ async def describe_cluster(engine: Engine, first_request: int, failure: str = ""
     lines = [f"  hint: {hint}" for hint in usage_hints]
     problems = format_pod_problems(engine.registry, pods)
     lines += [_shorten(line, mentioned) for line in problems]
-    advisor = PodAdvisor(engine.registry, engine.options, engine.scheduler, engine.create_forecast())
+    advisor = PodAdvisor(engine.registry, engine.options, engine.scheduler, engine.loops.create_forecast())
     lines += [f"  hint: {hint}" for hint in islice(advisor.iter_hints(pods), MAX_POD_HINTS)]
     lines += await _describe_upcoming(engine, pods)
     lines += format_section("warning events", [format_event(event) for event in events], last=True)
@@ -128,7 +128,7 @@ async def describe_cluster(engine: Engine, first_request: int, failure: str = ""
     if "log of the local program" not in failure:
         lines += format_local_output(engine.runtime)
     logs_read = {(each.namespace, each.name) for each in requests if (each.verb, each.subresource) == ("get", "log")}
-    logs_read |= engine.log_requests().logs_read
+    logs_read |= engine.history.log_requests().logs_read
     lines += describe_skipped_commands(
         pods,
         engine.runtime,
@@ -170,7 +170,7 @@ async def _describe_upcoming(engine: Engine, pods: Sequence[JsonObject]) -> list
     """Return a section on what is due next, and the hints about failed nodes."""
     nodes = (await engine.client.list(NODES)).items
     jobs = (await engine.client.list(JOBS)).items
-    forecast = engine.create_forecast()
+    forecast = engine.loops.create_forecast()
     if forecast is None:
         return []
     hints = [f"  hint: {hint}" for hint in forecast.explain_failures(nodes)]

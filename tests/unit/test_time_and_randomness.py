@@ -64,7 +64,7 @@ ALLOWED = {
     # A slow controller pauses to leave CPU time to other tasks, even while the cluster's clock is held.
     "kube32_sim/client/runtime/runner.py": {"kube32_sim.apimachinery.clock.real.RealClock"},
     # Secrets must be unpredictable.
-    "kube32_sim/cluster/credentials.py": {"secrets.token_urlsafe"},
+    "kube32_sim/cluster/credentials.py": {"secrets.token_urlsafe", "kube32_sim.apimachinery.clock.real.RealClock"},
     "kube32_sim/apiserver/registry/tokens.py": {"secrets.token_bytes"},
     "kube32_sim/apiserver/server/certificate_authority.py": {"cryptography.x509.random_serial_number"},
     "controllers/kube32_controllers/upstream/certificates/signer.py": {"cryptography.x509.random_serial_number"},

@@ -109,7 +109,7 @@ class IneffectiveCalls:
         unknown = (
             f"{call} proves nothing: {problem}"
             for call, question in questions.items()
-            if self._engine.log_names().is_complete and (problem := self._describe_unknown_name(question))
+            if self._engine.history.log_names().is_complete and (problem := self._describe_unknown_name(question))
         )
         warnings = list(islice(unknown, MAX_WARNINGS))
         unused = [behavior for name, behavior in behaviors.items() if name in self._engine.runtime.behaviors.unused]
@@ -122,7 +122,7 @@ class IneffectiveCalls:
         return warnings
 
     def _describe_unknown_name(self, question: _Question) -> str | None:
-        names = self._engine.log_names()
+        names = self._engine.history.log_names()
         namespace, target = question
         if target is None or not _is_recorded(target):
             return self._describe_unknown_namespace(namespace)
@@ -147,7 +147,7 @@ class IneffectiveCalls:
         return self._describe_unknown_namespace(namespace) or problem + remedy
 
     def _describe_unknown_namespace(self, namespace: str) -> str | None:
-        names = self._engine.log_names()
+        names = self._engine.history.log_names()
         if not namespace or names.find_namespaces(NAMESPACES, namespace):
             return None
         remedy = suggest(namespace, names.list_names(NAMESPACES)) or "; check the name, or create the namespace"
@@ -155,7 +155,7 @@ class IneffectiveCalls:
 
     def _has_kubelet_process(self) -> bool:
         """Return whether a client has watched the behaviors, as `kube32-sim kubelet` does to use them elsewhere."""
-        requests = self._engine.log_requests().list_requests()
+        requests = self._engine.history.log_requests().list_requests()
         return any((each.group, each.resource) == CONTAINER_BEHAVIORS and each.verb == "watch" for each in requests)
 
     def _describe_unused(self, subject: str, match: Mapping[str, str], noun: Literal["behavior", "rule"]) -> str:

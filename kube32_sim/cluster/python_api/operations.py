@@ -109,7 +109,7 @@ class ClusterOperations:
     def _report_warnings(self, subject: str, texts: Iterable[str]) -> None:
         for text in texts:
             log.warning("%s: %s", subject, self.reword_hints(text))
-            self.engine.log_requests().add_warning(subject, text)
+            self.engine.history.log_requests().add_warning(subject, text)
 
     def _warn_about_ignored_fields(self, resource_type: ResourceType, body: JsonObject, stored: JsonObject) -> None:
         """Warn as HTTP clients are warned, but not of what a board would reject: a test may prepare any cluster."""
@@ -129,7 +129,7 @@ class ClusterOperations:
     def _note_write(self, resource_type: ResourceType, namespace: str, name: object) -> None:
         """Count a write like a client's request, so that a test may ask about the object even if it is rejected."""
         namespace = str(namespace) if resource_type.namespaced else ""  # A manifest has not been validated yet.
-        self.engine.log_names().add(resource_type.group_resource, namespace, str(name or ""))
+        self.engine.history.log_names().add(resource_type.group_resource, namespace, str(name or ""))
 
     async def _wait_until_idle(self) -> None:
         await self.engine.clock.wait_until_idle()
@@ -375,7 +375,7 @@ class ClusterOperations:
         if target is not None and not target.resource_type.namespaced:
             namespace = None
         kind, name = (target.resource_type.kind, target.name) if target else ("", "")
-        if self.engine.log_events().has_lost(namespace or "", kind):
+        if self.engine.history.log_events().has_lost(namespace or "", kind):
             raise RuntimeError(
                 "the log of expired events overflowed and may have lost matching ones; ask for another type or "
                 'namespace, or call list("events") for those that the server still has'
@@ -419,7 +419,7 @@ class ClusterOperations:
         def is_in_scope(request: ClientRequest) -> bool:
             return is_selected(request.verb, request.group, request.resource) and namespace in (None, request.namespace)
 
-        request_log = self.engine.log_requests()
+        request_log = self.engine.history.log_requests()
         await poll_real_time(lambda: not any(map(is_in_scope, request_log.list_arriving())), LATE_BODY_WAIT)
         if any(is_selected(*dropped) for dropped in request_log.dropped):
             raise RuntimeError("the request log overflowed and lost matching requests; call clear_requests() earlier")
@@ -439,7 +439,7 @@ class ClusterOperations:
 
     async def clear_requests(self) -> None:
         """Forget the requests that clients have sent so far."""
-        self.engine.log_requests().clear()
+        self.engine.history.log_requests().clear()
 
     async def fault(
         self,
@@ -718,7 +718,7 @@ class ClusterOperations:
             wait = f'kube32.wait_for("pod/{request.name}", "jsonpath={{.status.phase}}=Succeeded")'
             error.add_note(f"  hint: logs() does not wait; first call {wait}, or wait for Running")
             raise
-        self.engine.log_requests().logs_read.add((namespace, request.name))
+        self.engine.history.log_requests().logs_read.add((namespace, request.name))
         warnings = self.engine.missing_logs.list_warnings(namespace, request.name, options)
         if contents and contents.truncated:
             warnings.append(TRUNCATED_WARNING)
@@ -827,7 +827,7 @@ class ClusterOperations:
     def _may_others_act(self) -> bool:
         """Return whether other code may use the API during a wait, for example to recreate a failed Job."""
         # A thread that is older than the cluster, such as a worker of a global pool, counts once any client has acted.
-        old_threads = set() if self.engine.log_requests().count else self.engine.programs.threads_at_start
+        old_threads = set() if self.engine.history.log_requests().count else self.engine.programs.threads_at_start
         return bool(self.engine.watchers() or self.engine.runtime.local_programs) or has_concurrent_code(old_threads)
 
     async def wait_for_watch(self, kind: str, *, timeout: str | float | timedelta = 10.0) -> None:

@@ -50,8 +50,8 @@ class RunningCluster:
         """Start the engine and the logs that `requests` and `events` read, and let the first work finish."""
         async with self._start_lock:
             await self.engine.start()
-        self.engine.log_requests()
-        self.engine.log_events()
+        self.engine.history.log_requests()
+        self.engine.history.log_events()
         if self.engine.clock.mode != "Real":
             await self.engine.settle()
 

@@ -120,7 +120,7 @@ async def list_events(engine: Engine, namespace: str = "", kind: str = "", name:
     fields = {"involvedObject.kind": kind, "involvedObject.name": name}
     selector = ",".join(f"{path}={value}" for path, value in fields.items() if value)
     stored = await engine.client.list(EVENTS, namespace, field_selector=selector)
-    event_log = engine.log_events()
+    event_log = engine.history.log_events()
     current = [
         event
         for event in stored.items
@@ -202,7 +202,7 @@ class ConditionWaiter:
         default = VIRTUAL_TIMEOUT if isinstance(engine.clock, VirtualClock) else REAL_TIMEOUT
         seconds = default if timeout is None else to_seconds(timeout)
         programs = engine.programs
-        warn = partial(engine.warn, "wait_for")
+        warn = partial(engine.history.warn, "wait_for")
         # The condition can depend on a heartbeat or a futile retry only if it is about one of these resources.
         skip_idle = self._target.resource not in (NODES, LEASES, EVENTS, CLOCKS)
         deferred = engine.clock.deferred_writes
@@ -313,7 +313,7 @@ class ConditionWaiter:
         engine = self._engine
         resource_type = self._target.resource_type
         pods = [pod for obj in waiting for pod in self._list_pods(obj)]
-        forecast = engine.create_forecast()
+        forecast = engine.loops.create_forecast()
         advisor = PodAdvisor(engine.registry, engine.options, engine.scheduler, forecast)
         if self._keyword != "delete":
             if timed_out and (outcome := self._describe_final_outcome(waiting, None)):
@@ -417,7 +417,7 @@ class ConditionWaiter:
 
     def _describe_upcoming(self, obj: JsonObject, pods: list[JsonObject]) -> list[str]:
         """Return what is due next for an object and its pods."""
-        forecast = self._engine.create_forecast()
+        forecast = self._engine.loops.create_forecast()
         if forecast is None:
             return []
         if node := self._find_node(obj):

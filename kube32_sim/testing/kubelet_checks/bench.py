@@ -48,8 +48,8 @@ class Bench:
         self.cluster = cluster
         self.script = script
         self.api = ClusterOperations(cluster)
-        self.requests = cluster.log_requests()
-        cluster.log_events()  # A strict cluster drops old Events, which a check may look for.
+        self.requests = cluster.history.log_requests()
+        cluster.history.log_events()  # A strict cluster drops old Events, which a check may look for.
         self.name = ""
         self.expected = "the command starts"
         self.lease_seconds = DEFAULT_LEASE_SECONDS

@@ -33,8 +33,8 @@ async def pair(
     monkeypatch.setattr(custom_types, "CHECK_INTERVAL", 0.1)
     options = ServeOptions(port=0, nodes=0, store=f"{etcd.url}/{request.node.name}", election=ELECTION)
     async with Engine(options) as leader:
-        assert leader.candidate is not None
-        assert leader.candidate.elector.is_leader
+        assert leader.loops.candidate is not None
+        assert leader.loops.candidate.elector.is_leader
         follower = Engine(options)
         await follower.start()
         try:

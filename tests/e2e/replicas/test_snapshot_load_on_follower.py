@@ -44,7 +44,7 @@ async def test_load_on_follower_neither_duplicates_pods_nor_collects_dependents(
     pods = {obj["metadata"]["uid"] for obj in objects if obj["kind"] == "Pod"}
     common = {"port": 0, "reconcile_interval": 0.05, "store": f"{etcd.url}/beside", "election": ELECTION}
     async with Engine(nodes=0, **common) as leader, Engine(nodes=0, **common) as follower:
-        first = leader.candidate
+        first = leader.loops.candidate
         assert first is not None
         assert first.elector.is_leader
         seen: set[str] = set()

@@ -26,8 +26,8 @@ async def test_stale_leader_writes_are_rejected(
     caplog.set_level(logging.DEBUG, "kube32_sim.client.runtime.runner")
     options = ServeOptions(port=0, nodes=1, reconcile_interval=0.05, store=f"{etcd.url}/deposed", election=ELECTION)
     async with Engine(options) as old:
-        assert old.candidate is not None
-        stale = old.candidate.elector
+        assert old.loops.candidate is not None
+        stale = old.loops.candidate.elector
         assert stale.is_leader
         renew, resume, blocked = LeaderElector._try_acquire_or_renew, asyncio.Event(), asyncio.Event()
 
@@ -41,8 +41,8 @@ async def test_stale_leader_writes_are_rejected(
         await eventually(blocked.is_set, "the first stops renewing")
         await old.client.patch(LEASES, "kube-system", "kube32-sim", {"spec": {"leaseDurationSeconds": 1}})
         async with Engine(options) as new:
-            assert new.candidate is not None
-            second = new.candidate.elector
+            assert new.loops.candidate is not None
+            second = new.loops.candidate.elector
             await eventually(lambda: second.is_leader, "the second leads")
             assert stale.is_leader
             created: list[str] = []

@@ -23,7 +23,7 @@ async def test_lone_server_is_ready_only_with_its_boards(etcd: Etcd) -> None:
 async def test_replica_that_loses_the_election_becomes_ready(etcd: Etcd) -> None:
     options = ServeOptions(port=0, store=etcd.url + fresh_prefix(), election=ELECTION, nodes=0)
     async with Engine(options), Engine(options) as follower:
-        assert not follower.candidate.elector.is_leader
+        assert not follower.loops.candidate.elector.is_leader
         with closing(Http(follower.url)) as http:
             status, _ = await asyncio.to_thread(http.request, "GET", "/readyz")
     assert status == 200

@@ -6,7 +6,9 @@ import asyncio
 import logging
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, nullcontext
+from functools import partial
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 import pytest_asyncio
@@ -21,6 +23,7 @@ from kube32_sim.client.runtime.leader_election import (
     LeaderElectionConfig,
     LeaderElector,
 )
+from kube32_sim.cluster.default_objects import DefaultObjects
 from kube32_sim.cluster.engine import Engine
 from kube32_sim.storage.fencing import CURRENT_TERM
 from tests.support.waiting import eventually
@@ -358,9 +361,11 @@ async def test_term_stops_all_components_even_if_one_fails(
     recorder = FakeComponent("recorder")
 
     cluster = election.cluster
-    monkeypatch.setattr("kube32_sim.cluster.engine.create_recorder", lambda *_: recorder)
-    monkeypatch.setattr(cluster, "_create_controllers", lambda _: (controllers, kubelets))
-    elector = election.build_elector("it", cluster._start_term)
+    monkeypatch.setattr("kube32_sim.cluster.control_loops.create_recorder", lambda *_: recorder)
+    monkeypatch.setattr(cluster.loops, "_create", lambda *_: (controllers, kubelets, None))
+    elector = election.build_elector(
+        "it", partial(cluster.loops._start_term, cluster._components, AsyncMock(DefaultObjects))
+    )
     elector.start()
     await election.cluster.clock.settle()
     await elector.stop()

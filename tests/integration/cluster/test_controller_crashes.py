@@ -49,7 +49,7 @@ async def get_readiness(cluster):
 async def test_exception_in_each_controller_is_reported(row, monkeypatch):
     monkeypatch.setattr(ControllerManager, "_select_rows", lambda *_: [replace(row, triggers={})])
     async with Engine(nodes=0, clock="virtual", profile=row.profiles[0]) as cluster:
-        [runner] = cluster._latest_controllers[0]._runners
+        [runner] = cluster.loops.latest.manager._runners
         monkeypatch.setattr(type(runner._controller), "prepare", lambda *_: ())
         monkeypatch.setattr(type(runner._controller), "reconcile", crash)
         runner._on_trigger("default/web")
@@ -63,7 +63,7 @@ async def test_exception_in_each_controller_is_reported(row, monkeypatch):
 @pytest.mark.logs_exception
 async def test_scheduler_reports_a_crash_once_and_schedules_the_other_pods(scheduler, monkeypatch, caplog):
     async with Engine(nodes=1, clock="virtual", scheduler_profile=scheduler) as cluster:
-        algorithm = cluster._latest_controllers[0].find_controller(Scheduler).algorithm
+        algorithm = cluster.loops.latest.manager.find_controller(Scheduler).algorithm
         schedule = algorithm.schedule
         monkeypatch.setattr(algorithm, "schedule", lambda pod: crash() if "bad" in pod.key else schedule(pod))
         # The schedulers for boards would bind a pod that fits as part of its creation.
@@ -82,7 +82,7 @@ async def test_scheduler_reports_a_crash_once_and_schedules_the_other_pods(sched
 @pytest.mark.logs_exception
 async def test_exception_while_binding_a_new_pod_fails_the_request_and_is_reported(scheduler, monkeypatch):
     async with Engine(nodes=1, clock="virtual", scheduler_profile=scheduler) as cluster:
-        monkeypatch.setattr(cluster._latest_controllers[0].find_controller(Scheduler).algorithm, "schedule", crash)
+        monkeypatch.setattr(cluster.loops.latest.manager.find_controller(Scheduler).algorithm, "schedule", crash)
         with pytest.raises(ApiError, match="this is a bug in kube32-sim"):
             await cluster.client.create(PODS, "default", sized_pod("web"))
         with pytest.raises(BackgroundTaskError, match=r"the scheduler \(placing the new pod default/web\)"):

@@ -322,7 +322,7 @@ async def test_behavior_script_that_is_not_simulated_is_named(pods: PodCluster) 
 
 
 async def test_memory_limits_that_a_real_node_would_enforce_cause_warnings(pods: PodCluster) -> None:
-    requests = pods.cluster.log_requests()
+    requests = pods.cluster.history.log_requests()
     await pods.create(container(resources={"limits": {"memory": "64Mi"}}))
     for usage in ("60Mi", "64Mi", "2Gi"):
         await pods.annotate(memory_usage=usage)

@@ -80,7 +80,7 @@ async def test_invalid_usage_is_rejected(pods: PodCluster, amount: str) -> None:
 
 
 async def test_usage_above_the_memory_limit_causes_a_warning(pods: PodCluster) -> None:
-    requests = pods.cluster.log_requests()
+    requests = pods.cluster.history.log_requests()
     await pods.set_behavior(usage={"memory": "1Gi"})
     await pods.create(
         container(resources={"limits": SMALL}), container("fits", resources={"limits": {"memory": "1Gi"}})

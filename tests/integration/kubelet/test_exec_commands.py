@@ -33,7 +33,7 @@ async def http(cluster: Engine) -> AsyncIterator[aiohttp.ClientSession]:
 
 
 async def test_unknown_program_fails_and_names_the_remedy(cluster, http) -> None:
-    requests = cluster.log_requests()
+    requests = cluster.history.log_requests()
     output = await run(http, "psql", "-c", "select 1")
     assert output.exit_code == 127
     assert b'the program "psql" is not simulated' in output.stderr

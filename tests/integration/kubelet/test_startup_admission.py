@@ -124,8 +124,8 @@ async def test_rejected_registration_does_not_block_leadership(etcd: Etcd, caplo
         await add_unreachable_webhook(cluster, rule(["nodes", "nodes/status"], ["CREATE", "UPDATE"]))
     async with Engine(nodes=1, **options) as cluster:
         await eventually(lambda: bool(registration_warnings(caplog)), "the rejection is logged")
-        assert cluster.candidate is not None
-        assert cluster.candidate.elector.is_leader
+        assert cluster.loops.candidate is not None
+        assert cluster.loops.candidate.elector.is_leader
         await cluster.client.delete(VALIDATING, "", "away")
         nodes = ("", "nodes")
         await eventually(lambda: cluster.store.count(nodes) == 1, "the node is registered")

@@ -42,7 +42,7 @@ def choose(pods: PodCluster, assumed: str) -> str:
     ],
 )
 async def test_container_of_a_job_follows_the_option(pods: PodCluster, command: list[str], reason: str) -> None:
-    warnings = pods.cluster.log_requests()
+    warnings = pods.cluster.history.log_requests()
     name = await create_job(pods, container(command=command))
     assert await pods.get_state(name=name) == choose(pods, "Running")
     await pods.advance(1)
@@ -106,7 +106,7 @@ async def test_sidecar_runs_until_it_is_stopped(pods: PodCluster) -> None:
 
 
 async def test_init_container_succeeds(pods: PodCluster) -> None:
-    warnings = pods.cluster.log_requests()
+    warnings = pods.cluster.history.log_requests()
     await pods.create(script("true"), initContainers=[container("init", **PYTHON)], restartPolicy="Never")
     assert (await pods.get_status())["phase"] == "Succeeded"
     (notice,) = await list_notices(pods)
@@ -148,7 +148,7 @@ async def test_behavior_that_decides_the_end_prevents_the_failure_and_the_event(
 @pytest.mark.parametrize("option", ["assume", "fail"])
 async def test_job_on_a_board_succeeds_with_a_warning_but_no_event(option: str) -> None:
     async with running_pod_cluster("kube32", on_unsimulated=option) as pods:
-        warnings = pods.cluster.log_requests()
+        warnings = pods.cluster.history.log_requests()
         await create_job(pods, container(image="wasm://blinky"))
         await pods.advance(1)
         (pod,) = (await pods.client.list(PODS, "default")).items
@@ -186,7 +186,7 @@ async def test_preview_assumes_even_if_the_server_fails(tmp_path: Path, run_cli:
     ],
 )
 async def test_notice_says_what_a_matching_behavior_lacks(pods: PodCluster, behavior: JsonObject, remedy: str) -> None:
-    warnings = pods.cluster.log_requests()
+    warnings = pods.cluster.history.log_requests()
     await pods.set_behavior(**behavior)
     await pods.create(containers=[container(**PYTHON)], restartPolicy="Never", wait=2)
     (warning,) = warnings.pop_warnings()

@@ -69,5 +69,5 @@ async def test_files_outlive_a_required_source_but_not_an_optional_one(pods: Pod
 async def test_pending_update_needs_no_timer(pods: PodCluster) -> None:
     await set_password(pods, "new")
     await pods.cluster.settle()
-    kubelet = pods.cluster._latest_controllers[1]._kubelets.get("linux-0")
+    kubelet = pods.cluster.loops.latest.kubelets._kubelets.get("linux-0")
     assert kubelet.state.get_next_deadline() == float("inf")

@@ -426,7 +426,7 @@ def test_deletion_skips_the_grace_period_only_on_request(cluster: Kube32) -> Non
 def test_warning_of_the_server_is_logged_and_kept(cluster: Kube32, caplog: pytest.LogCaptureFixture) -> None:
     cluster.apply(objects.sized_pod("big", "1Gi"))
     assert caplog.messages[0].startswith("pod/big: the nodes are ESP32 microcontrollers")
-    assert get_engine(cluster).log_requests().pop_warnings() == caplog.messages
+    assert get_engine(cluster).history.log_requests().pop_warnings() == caplog.messages
 
 
 def test_wait_with_a_function_does_not_advise_a_longer_timeout_for_a_failed_job(cluster: Kube32) -> None:

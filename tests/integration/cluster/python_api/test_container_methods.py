@@ -81,4 +81,4 @@ def test_pull_error_and_reason_with_an_exit_code_cause_no_warning(cluster: Kube3
     cluster.set_behavior(pull_error="manifest unknown")
     cluster.apply(named_pod("task", **SPEC))
     cluster.wait_for("pod/task", "jsonpath={.status.containerStatuses[0].state.waiting.reason}=ImagePullBackOff")
-    assert get_engine(cluster).log_requests().pop_warnings() == []
+    assert get_engine(cluster).history.log_requests().pop_warnings() == []

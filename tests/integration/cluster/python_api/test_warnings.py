@@ -38,7 +38,7 @@ def api(cluster: Kube32) -> Iterator[client.CoreV1Api]:
 
 
 def pop_warnings(cluster: Kube32) -> list[str]:
-    return get_engine(cluster).log_requests().pop_warnings()
+    return get_engine(cluster).history.log_requests().pop_warnings()
 
 
 def start_pod(cluster: Kube32) -> None:

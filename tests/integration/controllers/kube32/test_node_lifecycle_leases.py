@@ -228,7 +228,7 @@ async def restarted_controllers(env: ClusterEnv, downtime: float) -> AsyncIterat
     """Stop the controllers, and start new ones on the same store after `downtime` seconds."""
     assert isinstance(env, VirtualEnv)
     cluster = env.cluster
-    await cluster.controller_manager.stop()
+    await cluster.loops.latest.manager.stop()
     await env.wait(downtime)
     options = replace(cluster.options, controllers="*,-scheduler")
     manager = ControllerManager(

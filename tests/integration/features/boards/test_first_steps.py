@@ -84,6 +84,6 @@ async def test_unknown_node_name_gets_a_warning(api):
 def test_pressure_warns_that_kube32_taints_no_node(profile, count):
     with Cluster(profile=profile, nodes="linux=1", clock="virtual") as cluster:
         cluster.fault("linux-0", "memory-pressure")
-        assert ["does not taint" in text for text in get_engine(cluster).log_requests().pop_warnings()] == [
+        assert ["does not taint" in text for text in get_engine(cluster).history.log_requests().pop_warnings()] == [
             True
         ] * count

@@ -14,7 +14,7 @@ STATUS = {"allocatable": {"memory": "256Ki"}, "conditions": [{"type": "Ready", "
 @pytest.fixture(autouse=True)
 async def fleet(cluster, api):
     """Register the nodes, each with a running pod of another size."""
-    cluster.log_requests()
+    cluster.history.log_requests()
     for size, name in enumerate(NAMES, start=16):
         await api("POST", "/api/v1/nodes", objects.node(name, capacity={"memory": "300Ki"}, **STATUS))
         await api("POST", PODS, wasm_pod(f"on-{name}", requests={"memory": f"{size}Ki"}, spec={"nodeName": name}))
@@ -24,7 +24,7 @@ async def fleet(cluster, api):
 @pytest.fixture
 def assert_reported_once(cluster, caplog):
     def check(text):
-        assert "\n".join(cluster.log_requests().pop_warnings()).count(text) == 1
+        assert "\n".join(cluster.history.log_requests().pop_warnings()).count(text) == 1
         assert caplog.text.count(text) == 1
 
     return check

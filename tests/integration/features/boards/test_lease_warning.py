@@ -22,7 +22,7 @@ def test_renewal_after_an_expiry_gets_a_warning_only_if_no_report_follows(
             lease = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": "desk"}}
             cluster.apply(lease | {"spec": spec}, namespace="kube-node-lease")
             cluster.advance(5)
-            return get_engine(cluster).log_requests().pop_warnings()
+            return get_engine(cluster).history.log_requests().pop_warnings()
 
         (built_in,) = (node["metadata"]["name"] for node in cluster.list("nodes"))
         cluster.create({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "desk"}, **ready})

@@ -35,7 +35,7 @@ async def test_update_is_warned_only_if_it_creates_the_lease(api):
 
 
 async def test_server_side_apply_that_creates_the_lease_is_warned(cluster, api):
-    log = cluster.log_requests()
+    log = cluster.history.log_requests()
     path = f"{LEASES}/valve-owner?fieldManager=test"
     response = await api("PATCH", path, LEASE, Content_Type="application/apply-patch+yaml")
     assert response.status == 201
@@ -63,7 +63,7 @@ async def test_simulators_own_client_is_not_warned(api):
 
 def test_handle_is_not_warned():
     with Cluster(clock="virtual") as cluster:
-        log = get_engine(cluster).log_requests()
+        log = get_engine(cluster).history.log_requests()
         cluster.create(LEASE)
         assert log.pop_warnings() == []
 

@@ -29,7 +29,7 @@ def condition(kind: str, status: str, **fields: str) -> dict[str, Any]:
 
 
 def pop_warnings(cluster: Kube32) -> list[str]:
-    return [text for text in get_engine(cluster).log_requests().pop_warnings() if "will overwrite" in text]
+    return [text for text in get_engine(cluster).history.log_requests().pop_warnings() if "will overwrite" in text]
 
 
 def fake(cluster: Kube32, reference: str, status: dict[str, Any]) -> tuple[list[str], bool]:

@@ -61,5 +61,5 @@ async def test_follower_names_the_leader_and_reports_the_loss_after_a_failover(e
             assert await read_log(leader, "old") == ("hello\n", "")
             assert f":{leader.port})" in (await read_log(follower, "old"))[1]
             await leader.stop()
-            await eventually(follower.create_forecast, "the follower runs the controllers")
+            await eventually(follower.loops.create_forecast, "the follower runs the controllers")
             assert LOST_WARNING in (await read_log(follower, "old"))[1]

@@ -174,7 +174,7 @@ async def test_slow_body_of_an_accepted_create_is_logged(kube32: Kube32, monkeyp
     body = json.dumps(config_map_manifest("slow")).encode()
     async with connected(kube32.port) as connection:
         await connection.send(build_head(body) + body[:10])
-        await asyncio.to_thread(until, get_engine(kube32).log_requests().list_arriving, "the body is late")
+        await asyncio.to_thread(until, get_engine(kube32).history.log_requests().list_arriving, "the body is late")
         await connection.send(body[10:])
         assert (await connection.read_response()).status == 201
     assert len(await kube32.aio.requests("create", "configmap/slow")) == 1

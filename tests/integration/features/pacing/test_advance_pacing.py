@@ -100,7 +100,7 @@ async def test_task_follows_an_awaited_advance_on_sqlite(tmp_path: Path) -> None
             await kube32.aio.fault(BOARD, "partitioned:25s")
             await kube32.aio.advance("3m")
             assert confirmed == ["Unknown"]
-        assert get_engine(kube32).log_requests().pop_warnings() == []
+        assert get_engine(kube32).history.log_requests().pop_warnings() == []
 
 
 async def test_watcher_follows_an_advance_over_http() -> None:
@@ -149,7 +149,7 @@ def test_poller_sees_an_outage_and_its_end(interval: float) -> None:
             kube32.advance("3m")
             assert "Unknown" in seen
             assert seen[-1] == "True"
-        assert get_engine(kube32).log_requests().pop_warnings() == []
+        assert get_engine(kube32).history.log_requests().pop_warnings() == []
 
 
 def wait_on_queue(seconds: float) -> None:
@@ -265,7 +265,7 @@ def test_watch_that_is_not_read_does_not_hold_the_clock() -> None:
         for number in range(12):
             kube32.create(with_kind("ConfigMap", {"metadata": {"name": f"c{number}"}, "data": {"a": "x" * 1_000_000}}))
         kube32.advance("1m")
-        assert get_engine(kube32).log_requests().pop_warnings() == []
+        assert get_engine(kube32).history.log_requests().pop_warnings() == []
 
 
 def test_unrelated_watch_does_not_hide_a_poller_that_has_read_only_once() -> None:
@@ -303,7 +303,7 @@ def test_poller_whose_writes_change_little_becomes_idle(get_note: Callable[[], o
 
     with build_cluster() as kube32, repeat_in_thread(reconcile, 0.1):
         kube32.advance("1m")
-        assert get_engine(kube32).log_requests().pop_warnings() == []
+        assert get_engine(kube32).history.log_requests().pop_warnings() == []
 
 
 @pytest.mark.slow
@@ -470,7 +470,7 @@ def test_constantly_busy_thread_is_named_once_and_then_ignored(
     with build_cluster() as kube32, urlopen(kube32.url + WATCH_NODES), repeat_in_thread(lambda: compute(0.05), 0):
         kube32.fault(BOARD, "stopped")
         kube32.advance("20s")
-        assert get_engine(kube32).log_requests().pop_warnings() == []
+        assert get_engine(kube32).history.log_requests().pop_warnings() == []
     name = "thread 'program'" if sys.platform == "linux" else ""  # Other systems do not tell threads apart.
     assert caplog.text.count(f"{name} uses the CPU without a break") == 1
 
@@ -495,7 +495,7 @@ def test_advance_warns_once_when_its_real_time_is_used_up(monkeypatch: pytest.Mo
     with build_cluster(reaction_time=NEVER) as kube32, urlopen(kube32.url + WATCH_NODES):
         kube32.fault(BOARD, "stopped")
         kube32.advance("6m")
-        (warning,) = get_engine(kube32).log_requests().pop_warnings()
+        (warning,) = get_engine(kube32).history.log_requests().pop_warnings()
         assert kube32.now.timestamp() == pytest.approx(EPOCH + 360, abs=0.01)
     assert "did not wait for them from 2026-01-01T00:00:00Z on" in warning
     assert "advance in shorter steps" in warning
@@ -516,7 +516,7 @@ async def test_blocking_advance_beside_a_task_names_aio() -> None:
     with build_cluster() as kube32:
         async with run_task(confirm_failures(kube32.url, [])):
             kube32.advance("1m")
-        (warning,) = get_engine(kube32).log_requests().pop_warnings()
+        (warning,) = get_engine(kube32).history.log_requests().pop_warnings()
     assert "use `await kube32.aio.advance(...)`" in warning
 
 
@@ -525,14 +525,14 @@ async def test_blocking_wait_beside_a_watching_task_names_aio() -> None:
         async with run_task(confirm_failures(kube32.url, [])):
             await kube32.aio.wait_for_watch("nodes")
             kube32.wait_for(f"node/{BOARD}", lambda _: kube32.now.timestamp() > EPOCH + 1)
-        (warning,) = get_engine(kube32).log_requests().pop_warnings()
+        (warning,) = get_engine(kube32).history.log_requests().pop_warnings()
     assert "use `await kube32.aio.wait_for(...)`" in warning
 
 
 async def test_blocking_advance_without_other_tasks_does_not_warn() -> None:
     with build_cluster() as kube32:
         kube32.advance("1m")
-        assert get_engine(kube32).log_requests().pop_warnings() == []
+        assert get_engine(kube32).history.log_requests().pop_warnings() == []
 
 
 async def test_board_in_a_blocked_task_is_not_told_to_renew_in_the_background(caplog: pytest.LogCaptureFixture) -> None:

@@ -78,9 +78,9 @@ def test_renewals_beyond_the_limit_are_skipped_with_a_warning(monkeypatch: pytes
     with Cluster(clock="virtual") as kube32, urlopen(kube32.url + NODE_LEASES) as watch:
         kube32.advance("1h")
         assert max(read_gaps(kube32, watch, BOARD)) > 3000
-        (warning,) = get_engine(kube32).log_requests().pop_warnings()
+        (warning,) = get_engine(kube32).history.log_requests().pop_warnings()
         assert "has been sent 24 renewals; those after 2026-01-01T00:00:59Z were skipped" in warning
 
         kube32.advance("50s")
         assert max(read_gaps(kube32, watch, BOARD)) == 5
-        assert get_engine(kube32).log_requests().pop_warnings() == []
+        assert get_engine(kube32).history.log_requests().pop_warnings() == []

@@ -325,7 +325,7 @@ async def test_marking_a_node_that_never_reported_is_no_heartbeat() -> None:
         failed = await cluster.client.get(NODES, "", "desk")
         assert find_condition(failed, "Ready")["reason"] == "NodeStatusNeverUpdated"
         assert cluster.external_kubelets.list_live_nodes() == []
-        forecast = cluster.create_forecast()
+        forecast = cluster.loops.create_forecast()
         assert forecast is not None
         assert forecast.describe(nodes=[failed]) == []
 

@@ -42,7 +42,7 @@ while time.sleep(0.6) or b"taints" not in urllib.request.urlopen(sys.argv[1]).re
 
 
 def pop_warnings(kube32: Kube32) -> list[str]:
-    return get_engine(kube32).log_requests().pop_warnings()
+    return get_engine(kube32).history.log_requests().pop_warnings()
 
 
 @contextmanager

@@ -133,7 +133,7 @@ async def test_load_that_loses_lease_explains_how_to_resume(etcd: Etcd, monkeypa
             raise StoreUnavailableError("the lease was lost")
 
         with monkeypatch.context() as patched:
-            patched.setattr(cluster.candidate, "run_exclusive", lose_lease)
+            patched.setattr(cluster.loops.candidate, "run_exclusive", lose_lease)
             with pytest.raises(ApiError, match=r"the lease was lost; [1-9]\d* objects were loaded; to load "):
                 await load_objects(cluster, objects)
         await load_objects(cluster, objects, on_conflict="Skip")

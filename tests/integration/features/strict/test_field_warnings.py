@@ -137,7 +137,7 @@ def test_pod_with_a_volume_runs_as_before_and_the_remedies_give_it_its_settings(
     def run(name: str, script: str, container: JsonObject, **spec: Any) -> tuple[str, list[str]]:
         fields = {"command": ["sh", "-c", f"{script}; sleep 60"], **container}
         cluster.wait_for(cluster.apply(build_pod(PLACEHOLDER, fields, name=name, **spec)), "condition=Ready")
-        return cluster.logs(f"pod/{name}").strip(), get_engine(cluster).log_requests().pop_warnings()
+        return cluster.logs(f"pod/{name}").strip(), get_engine(cluster).history.log_requests().pop_warnings()
 
     with Cluster(clock="virtual") as cluster:
         cluster.apply(objects.config_map_manifest("meter", rate="10"))
@@ -522,7 +522,7 @@ async def test_malformed_pod_spec_gets_a_client_error(api: RawConnection, spec):
 
 def test_handle_gets_the_warning_from_create_apply_and_patch():
     with Cluster(clock="virtual") as cluster:
-        request_log = get_engine(cluster).log_requests()
+        request_log = get_engine(cluster).history.log_requests()
         cluster.create(build_pod(name="created", **SETTINGS))
         (warning,) = request_log.pop_warnings()
         assert warning.endswith(VOLUME_WARNING)

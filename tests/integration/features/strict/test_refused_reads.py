@@ -44,7 +44,7 @@ async def test_list_with_an_overlong_selector_gets_a_warning(api):
 )
 def test_refused_watch_is_reported_while_it_is_still_open(path, problem, caplog):
     with Cluster(clock="virtual") as cluster, closing(HTTPConnection("127.0.0.1", get_engine(cluster).port)) as client:
-        request_log = get_engine(cluster).log_requests()
+        request_log = get_engine(cluster).history.log_requests()
         client.request("GET", path)
         assert problem in client.getresponse().getheader("Warning", "")
         cluster.list("nodes")  # The server finishes its current step before it answers this.

@@ -185,7 +185,7 @@ def test_user_is_warned_that_a_program_misses_the_writes_of_a_script(cluster: Ku
     pod = build_local_pod("true", container=SCRATCH, volumes=EMPTY_DIR)
     pod["spec"]["containers"].append({"name": "helper", "image": "busybox", "command": ["true"], **SCRATCH})
     run(cluster, pod)
-    [warning] = get_engine(cluster).log_requests().pop_warnings()
+    [warning] = get_engine(cluster).history.log_requests().pop_warnings()
     assert 'does not see what the simulated container helper writes to the volume "work"' in warning
 
 
@@ -202,7 +202,7 @@ def test_program_without_namespaces_runs_and_its_lacks_are_reported(cluster: Kub
 def test_user_is_warned_that_a_read_only_mount_is_writable(cluster: Kube32) -> None:
     mounts = {"volumeMounts": [{"name": "work", "mountPath": "/scratch-volume", "readOnly": True}]}
     run(cluster, build_local_pod("true", container=mounts, volumes=EMPTY_DIR))
-    [warning] = get_engine(cluster).log_requests().pop_warnings()
+    [warning] = get_engine(cluster).history.log_requests().pop_warnings()
     assert "it can write to /scratch-volume, because readOnly is not enforced" in warning
 
 
@@ -389,7 +389,7 @@ def test_restart_policy_starts_a_new_process(cluster: Kube32, tmp_path: Path) ->
     cluster.create(build_local_pod("", container={"command": None}, restartPolicy="OnFailure"))
     [pod] = cluster.wait_for("pod/p", "jsonpath={.status.phase}=Succeeded")
     assert get_status(pod)["restartCount"] == 2
-    assert get_engine(cluster).log_requests().pop_warnings() == []
+    assert get_engine(cluster).history.log_requests().pop_warnings() == []
 
 
 def test_server_restart_starts_servers_again_but_repeats_no_task(tmp_path: Path) -> None:

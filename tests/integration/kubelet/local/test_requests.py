@@ -255,7 +255,7 @@ def test_board_reports_the_probes_and_hooks_that_it_ignores(port: int) -> None:
         [message] = list_messages(boards, "pod/p", "NotSimulated")
         for text in ("readiness probe", "liveness probe", "preStop hook"):
             assert text in message
-        assert f"{message}; use --profile kubernetes" in str(get_engine(boards).log_requests().pop_warnings())
+        assert f"{message}; use --profile kubernetes" in str(get_engine(boards).history.log_requests().pop_warnings())
         assert message.partition(": ")[2] in explain(boards)
         for name in ("simulated", "plain"):
             assert list_messages(boards, f"pod/{name}", "NotSimulated") == []

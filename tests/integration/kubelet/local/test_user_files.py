@@ -138,7 +138,7 @@ def test_rule_can_accept_a_block_volume_on_a_path_of_the_host(canary: Path, clus
 def test_block_volume_on_a_vacant_path_gets_a_warning(cluster: Kube32, tmp_path: Path) -> None:
     create_block_volume(cluster)
     run(cluster, attach_block_volume("true", tmp_path / "vacant"))
-    [warning] = get_engine(cluster).log_requests().pop_warnings()
+    [warning] = get_engine(cluster).history.log_requests().pop_warnings()
     assert f'it has no device at "{tmp_path}/vacant"' in warning
 
 

@@ -90,7 +90,7 @@ def test_read_only_applies_to_each_mount(cluster: Kube32) -> None:
     script = "for d in /ro /rw /conf $KUBE32_SIM_ROOT/ro; do touch $d/f 2>/dev/null && echo $d; done; true"
     read_only = {"name": "work", "mountPath": "/ro", "readOnly": True}
     assert run(cluster, build_mounting_pod(script, read_only, ("work", "/rw"), ("settings", "/conf"))) == "/rw\n"
-    assert get_engine(cluster).log_requests().pop_warnings() == []
+    assert get_engine(cluster).history.log_requests().pop_warnings() == []
 
 
 def mount_host_path(script: str, name: str, path: Path | str, path_type: str, *, read_only: bool) -> JsonObject:
