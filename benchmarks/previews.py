@@ -65,7 +65,7 @@ async def measure_simulated_pod(bench: Bench, server: Process) -> float:
 
 
 async def measure_kestrel_pod(bench: Bench, server: Process) -> float:
-    return await measure_preview(bench, server, {"profile": "kestrel", "pods": [build_wanted_pod()]}, BOARDS, 20)
+    return await measure_preview(bench, server, {"profile": "kestrel", "pods": [build_wanted_pod()]}, BOARDS, 3)
 
 
 async def measure_new_pods(bench: Bench, server: Process, pods: int = NEW_PODS) -> float:

@@ -16,7 +16,6 @@ from kube32_sim.cluster.callbacks import ClusterCallbacks
 from kube32_sim.cluster.in_process_api import InProcessApi
 from kube32_sim.cluster.initial_state import InitialState
 from kube32_sim.cluster.profile import Profile
-from kube32_sim.cluster.registry_factory import build_admission_config
 from kube32_sim.cluster.simulation import SimulationParts
 from kube32_sim.features.clock.resource import ClockResource
 from kube32_sim.features.faults import resource as fault_resource
@@ -95,7 +94,6 @@ class SimResources:
             scheduler_config=self.options.scheduler_config,
             strict=self.options.strict,
             firmware=self.profile.firmware,
-            admission=build_admission_config(self.options),
             control_plane_factory=self._create_preview_control_plane,
         )
 

@@ -174,21 +174,14 @@ def read_operations(path: str) -> list[Any]:
 
 def run_preview(parsed: argparse.Namespace) -> int:
     """Preview manifests or answer a question about the cluster."""
-    # These imports are slow. --operations needs none, and Kestrel's preview needs no copy of the cluster.
+    # These imports are slow, and --operations needs none of them.
     import asyncio
 
-    from kube32_sim.cli.commands.preview_manifests import preview_with_kestrel, print_prediction, read_input
+    from kube32_sim.cli.commands.preview_manifests import read_input
+    from kube32_sim.cli.commands.preview_simulation import simulate
 
     parsed.output = parsed.output or "table"
     # `asyncio.run` would format its result for its signal handler, which takes seconds for a large cluster.
     with closing(asyncio.new_event_loop()) as loop:
         state, manifests = loop.run_until_complete(read_input(parsed))
-    has_question = bool(list_questions(parsed))
-    prediction = None if has_question else preview_with_kestrel(parsed, state, manifests)
-    if prediction is not None:
-        return print_prediction(parsed, prediction)
-
-    # A late import saves about 900 ms for the other kinds of preview.
-    from kube32_sim.cli.commands.preview_simulation import simulate
-
-    return asyncio.run(simulate(parsed, state, manifests, has_question=has_question))
+    return asyncio.run(simulate(parsed, state, manifests, has_question=bool(list_questions(parsed))))

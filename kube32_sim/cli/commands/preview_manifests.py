@@ -1,4 +1,4 @@
-"""Read the input of `kube32-sim preview`, and answer the previews that need only Kestrel."""
+"""Read the input of `kube32-sim preview`, and print its findings."""
 
 from __future__ import annotations
 
@@ -13,14 +13,11 @@ from kube32_sim.apimachinery.output.terminal import print_stderr
 from kube32_sim.apis.core.node_state import MEMORY_FREE_ANNOTATION, get_runs_as, list_constant_resources
 from kube32_sim.cli.commands.output import write_stdout
 from kube32_sim.cli.failures import report_failure
-from kube32_sim.cli.progress import show_progress_bar
 from kube32_sim.client.kubeconfig import find_access
 from kube32_sim.client.manifests import Manifest, read_manifests
 from kube32_sim.client.references import DEFAULT_NAMESPACE
 from kube32_sim.features.preview.output.placements import render
 from kube32_sim.features.preview.output.warnings import Verdict, format_warnings, summarize_warnings
-from kube32_sim.features.preview.questions.kestrel.admission import admit_pods, is_kestrel_preview
-from kube32_sim.features.preview.questions.kestrel.placer import place_pods
 from kube32_sim.features.preview.results import MAX_NODE_RESULTS, Prediction, PreviewError
 from kube32_sim.features.preview.scheduling.profiles import choose_preview_profile, detect_profile, find_strict_conflict
 from kube32_sim.features.preview.source.reading import add_board_types, assume_pod_limits, read_cluster, read_file
@@ -130,20 +127,6 @@ async def _create_empty_cluster(parsed: argparse.Namespace, manifests: Sequence[
         reason = detect_profile(state.nodes)[1] if state.nodes else "it is the default, and the cluster has no nodes"
         print_stderr(f"Using --profile {profile.name} because {reason}")
     return state
-
-
-def preview_with_kestrel(
-    parsed: argparse.Namespace, state: ClusterState, manifests: Sequence[Manifest]
-) -> Prediction | None:
-    """Return Kestrel's placements, or None if the manifests need the copy of the cluster."""
-    if parsed.strict or parsed.firmware != state.firmware.name:
-        return None
-    pods = admit_pods(manifests, state) if is_kestrel_preview(manifests, parsed.profile) else None
-    if pods is None:
-        return None
-    check_output_size(parsed, len(pods), len(state.nodes))
-    with show_progress_bar(len(pods), "pods") as progress:
-        return place_pods(pods, state, details=wants_details(parsed), limit=parsed.limit, progress=progress)
 
 
 def wants_details(parsed: argparse.Namespace) -> bool:

@@ -1,25 +1,20 @@
-"""Serve SchedulingPreview requests from the server's current state.
-
-Kestrel places pods in a worker thread. The copy of the cluster runs on the server's event loop.
-"""
+"""Serve SchedulingPreview requests from the server's current state. The copy runs on the server's event loop."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes
-from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.errors import FieldError
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.crashes import BackgroundTaskError
-from kube32_sim.apimachinery.util.offload import offload, report_work, run_step
+from kube32_sim.apimachinery.util.offload import offload, run_step
 from kube32_sim.apis.sim import GROUP
-from kube32_sim.apiserver.admission.plugins import AdmissionConfig
 from kube32_sim.apiserver.registry.identity import ensure_namespace_matches
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
@@ -30,11 +25,9 @@ from kube32_sim.features.preview.cluster_copy.opening import open_copy
 from kube32_sim.features.preview.output.placements import build_document
 from kube32_sim.features.preview.questions.apply.prediction import check_manifests, predict
 from kube32_sim.features.preview.questions.board_overhead import apply_board_rules
-from kube32_sim.features.preview.questions.kestrel.admission import admit_pods, is_kestrel_preview
-from kube32_sim.features.preview.questions.kestrel.placer import place_pods
 from kube32_sim.features.preview.results import MAX_NODE_RESULTS, Prediction, PreviewError
 from kube32_sim.features.preview.scheduling.profiles import find_strict_conflict
-from kube32_sim.features.preview.source.live import CapturedState, MayList, TranslationCache
+from kube32_sim.features.preview.source.live import CapturedState, MayList
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.options import BASELINE, DEFAULT_PROFILE, SCHEDULER_PROFILES, Firmware
 from kube32_sim.options.profiles import ProfileChoice, choose_profile
@@ -44,8 +37,6 @@ from kube32_sim.storage.gc_pause import pause_gc
 KIND = "SchedulingPreview"
 # One SchedulingPreview request may place at most this many pods.
 MAX_PODS = 5_000
-MAX_CACHED_OBJECTS = 20_000  # Kestrel translations are not cached for more nodes and pods than this
-CACHE_TTL = 60.0  # real seconds that translations stay cached after the last preview
 # The response to an invalid request lists at most this many field errors.
 MAX_CAUSES = 50
 
@@ -75,7 +66,6 @@ class PreviewResource:
         scheduler_config: ConfigDocument | None,
         strict: bool,
         firmware: Firmware,
-        admission: AdmissionConfig,
         control_plane_factory: ControlPlaneFactory,
     ) -> None:
         self._registry = registry
@@ -83,11 +73,7 @@ class PreviewResource:
         self._scheduler_config = scheduler_config
         self._strict = strict
         self._firmware = firmware
-        self._admission = admission
         self._control_plane_factory = control_plane_factory
-        self._translations: TranslationCache | None = None
-        self._real_clock = RealClock()
-        self._cancel_expiry: Callable[[], object] = lambda: None
 
     async def preview(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
         """Compute a preview and return the object with its status. Raise ApiError (403, 422 or 500) on failure."""
@@ -132,9 +118,6 @@ class PreviewResource:
         # Pause Python's garbage collector. Nearly everything that a preview allocates lives until the preview ends, so
         # the collector would take time and free almost nothing.
         with pause_gc():
-            is_kestrel = not request.strict and is_kestrel_preview(request.manifests, request.profile)
-            if is_kestrel and (prediction := await self._place_offloaded(request, captured)):
-                return prediction
             return await self._simulate(request, captured, max_pods)
 
     async def _simulate(self, request: _PreviewRequest, captured: CapturedState, max_pods: int) -> Prediction:
@@ -146,31 +129,6 @@ class PreviewResource:
         async with open_copy(state, request.profile, factory, request.manifests, max_pods) as cluster:
             return await predict(cluster, request.manifests, details=True, limit=request.limit)
 
-    async def _place_offloaded(self, request: _PreviewRequest, captured: CapturedState) -> Prediction | None:
-        """Run Kestrel's preview in a worker thread, or return None if the pods need the copy of the cluster.
-
-        Kestrel translations are cached for `CACHE_TTL` seconds if the cluster has at most `MAX_CACHED_OBJECTS` nodes
-        and pods in total.
-        """
-        translations = self._translations or TranslationCache()
-        # Remove the cache from the handler while this preview uses it, because it is not thread-safe.
-        self._drop_translations()
-        prediction = await offload(self._place, request, captured, translations)
-        if self._translations is None and len(captured.nodes) + len(captured.pods) <= MAX_CACHED_OBJECTS:
-            self._translations = translations
-            self._cancel_expiry = self._real_clock.call_at(self._real_clock.now() + CACHE_TTL, self._drop_translations)
-        return prediction
-
-    def _place(
-        self, request: _PreviewRequest, captured: CapturedState, translations: TranslationCache
-    ) -> Prediction | None:
-        translations.refresh(captured)
-        state = self._add_settings(captured.decode(translations), request)
-        pods = admit_pods(request.manifests, state, self._admission)
-        if pods is None:
-            return None
-        return place_pods(pods, state, details=True, limit=request.limit, progress=report_work, translator=translations)
-
     def _add_settings(self, state: ClusterState, request: _PreviewRequest) -> ClusterState:
         config = self._scheduler_config if request.profile == self._profile.scheduler else None
         firmware = {} if self._firmware is BASELINE else {"firmware": self._firmware.name}
@@ -180,10 +138,6 @@ class PreviewResource:
             server_options=firmware | ({"strict": True} if self._strict else {}),
             scheduler_config=config,
         )
-
-    def _drop_translations(self) -> None:
-        self._translations = None
-        self._cancel_expiry()
 
 
 def _parse_request(name: str, spec: JsonObject, default_profile: str) -> _PreviewRequest:

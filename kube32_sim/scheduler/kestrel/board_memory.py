@@ -9,10 +9,9 @@ from __future__ import annotations
 from dataclasses import replace
 from math import inf
 
-from kube32_sim.kestrel.bindings import Pod
 from kube32_sim.kestrel.models import Node, NodeRule, PodSpec
 from kube32_sim.scheduler.cache import PodInfo, SchedulerCache
-from kube32_sim.scheduler.kestrel.translation.held_resources import HELD_INDEX, MEMORY_INDEX, PSRAM_INDEX, UNLIMITED
+from kube32_sim.scheduler.kestrel.translation.held_resources import HELD_INDEX, MEMORY_INDEX, UNLIMITED
 from kube32_sim.scheduler.kubernetes.constraints import parse_node_term
 
 REASON_RESERVED = "node(s) had memory reserved for a preempting pod"
@@ -102,17 +101,6 @@ def get_charge(spec: PodSpec, node: Node) -> int | None:
     """Return the bytes that a node charges a pod, or None if the node goes by requests."""
     index = _get_charge_index(node)
     return spec.request.amounts[index] if node.capacity[index] < UNLIMITED else None
-
-
-def frees_more_than_requested(pod: Pod) -> bool:
-    """Return whether evicting a bound pod may raise the memory or PSRAM of its board by more than its requests.
-
-    That can happen on any board, even if the scheduler counts only requests there.
-    """
-    assert pod.node is not None
-    amounts = pod.spec.request.amounts
-    is_board = pod.node.capacity[HELD_INDEX.memory_capacity] < UNLIMITED
-    return is_board and (amounts[HELD_INDEX.memory] != amounts[MEMORY_INDEX] or amounts[PSRAM_INDEX] > 0)
 
 
 def _get_charge_index(node: Node) -> int:

@@ -3,8 +3,8 @@
 import pytest
 
 from kube32_sim.features.preview.output.warnings import format_warnings
-from kube32_sim.features.preview.questions.kestrel.placer import PodPlacer
 from kube32_sim.features.preview.results import CandidatePod, PreviewError
+from kube32_sim.features.preview.scheduling.kestrel_input import load_kestrel
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.kestrel.models import NODE, ZONE, Taint, Term, Toleration
 from kube32_sim.scheduler.kestrel.translation.affinity import NAMESPACE
@@ -18,6 +18,7 @@ from tests.integration.features.preview.translated import (
     REQUIRED,
     TOPOLOGY_KEYS,
     affinity,
+    choose_node,
     container,
     node_object,
     on_node,
@@ -97,7 +98,8 @@ def test_cordoned_node_gets_unschedulable_taint():
     assert translate_valid_node(node_to_translate(unschedulable=True, taints=taints)).taints == (taint,)
     tolerating = pod_to_translate(tolerations=[{"key": taint.key, "operator": "Exists"}])
     state = ClusterState([node_to_translate(unschedulable=True)], [])
-    assert [result.node for result in placements(state, pod_to_translate(), tolerating)] == ["", "n"]
+    assert choose_node(state, pod_to_translate()) == ""
+    assert choose_node(state, tolerating) == "n"
 
 
 def test_nodes_without_zone_label_get_distinct_zones():
@@ -109,7 +111,7 @@ def test_nodes_without_zone_label_get_distinct_zones():
 def test_invalid_node_errors_name_node_and_field():
     bad = node_to_translate({"cpu": "four", "memory": "1Gi"}, taints=[{"key": "k", "effect": "Never"}])
     with pytest.raises(PreviewError) as caught:
-        PodPlacer(ClusterState([bad], []), [])
+        load_kestrel(ClusterState([bad], []), [])
     first, second = str(caught.value).splitlines()
     assert first.startswith("node n: status.allocatable[cpu]: quantities must match")
     assert second == "node n: spec.taints[0].effect: 'Never' is not a valid taint effect"
@@ -217,7 +219,7 @@ def test_daemonset_style_node_affinity_pins_pod():
     bound_to = pod_to_translate(affinity=node_name_affinity("In", "n2"))
     assert translate_pod(bound_to).placement_problems == ()
     state = ClusterState([node_object(name, NODE_SPEC) for name in ("n1", "n2")], [])
-    assert [result.node for result in placements(state, bound_to, bound_to)] == ["n2", "n2"]
+    assert choose_node(state, bound_to) == "n2"
 
 
 def node_name_affinity(operator, *names):
@@ -308,13 +310,13 @@ def test_term_without_selector_matches_no_pod():
 def test_multiple_affinity_selectors_produce_warning():
     both = affinity(term({"a": "1"}), term({"b": "2"}), kind="podAffinity")
     state = ClusterState([node_object("n", NODE_SPEC)], [])
-    placer = PodPlacer(state, [CandidatePod(pod_to_translate(affinity=both), source="app.yaml")])
-    assert format_warnings(placer.warnings) == [
+    scheduler = load_kestrel(state, [CandidatePod(pod_to_translate(affinity=both), source="app.yaml")])
+    assert format_warnings(scheduler.warnings) == [
         "app.yaml: spec.affinity.podAffinity: Kestrel lets different pods satisfy each term, "
         "whereas kube-scheduler counts only pods that match all terms"
     ]
     alike = affinity(term({"a": "1"}), term({"a": "1"}, "zone"), kind="podAffinity")
-    assert format_warnings(PodPlacer(state, [CandidatePod(pod_to_translate(affinity=alike))]).warnings) == []
+    assert format_warnings(load_kestrel(state, [CandidatePod(pod_to_translate(affinity=alike))]).warnings) == []
 
 
 def test_node_without_cpu_accepts_only_pods_without_cpu_requests():
@@ -327,6 +329,6 @@ def test_node_without_cpu_accepts_only_pods_without_cpu_requests():
     assert result.node_results[0].percentages == (("cpu", 0), ("memory", 75))
     [unschedulable] = placements(state, pod_to_translate(container({"cpu": "1m"})))
     assert unschedulable.message == "0/1 nodes are available: 1 Insufficient cpu."
-    assert format_warnings(PodPlacer(state, []).warnings) == [
+    assert format_warnings(load_kestrel(state, []).warnings) == [
         "no allocatable cpu on node n: only pods that do not request it can be placed there"
     ]

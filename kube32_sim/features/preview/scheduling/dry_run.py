@@ -17,7 +17,6 @@ from kube32_sim.kestrel.filters import find_static_rejection_reason
 from kube32_sim.kestrel.models import PodSpec, Request
 from kube32_sim.options.nodes import DEFAULT_KUBELET_RULES, KubeletRules
 from kube32_sim.scheduler.interface import SchedulingAlgorithm
-from kube32_sim.scheduler.kestrel.translation.affinity import ParsedTerm
 from kube32_sim.scheduler.kestrel.translation.unsupported import FieldProblem
 from kube32_sim.scheduler.kubernetes.algorithm import KubernetesAlgorithm
 
@@ -32,14 +31,12 @@ class BoundPod(NamedTuple):
     Attributes:
         entry: The pod's binding in the cache.
         ignored: Unsupported constraints that matter only if the pod is rescheduled.
-        unsupported_terms: Anti-affinity terms that the algorithm cannot evaluate.
     """
 
     obj: JsonObject
     node: str
     entry: Pod
     ignored: Sequence[FieldProblem] = ()
-    unsupported_terms: Sequence[ParsedTerm] = ()
 
 
 class DryRunScheduler:

@@ -36,9 +36,10 @@ from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_
 from kube32_sim.scheduler.kestrel.translation.held_resources import FITTED_RESOURCES
 from kube32_sim.scheduler.kestrel.translation.objects import (
     PodTranslation,
-    Translator,
     get_binding_sort_key,
     list_soft_taints,
+    translate_node,
+    translate_pod,
     validate_new_pod,
 )
 from kube32_sim.scheduler.kestrel.translation.resources import RESOURCES, get_pod_limit
@@ -58,7 +59,7 @@ class TranslatedPod:
     volume_paths: Sequence[str] = ()
 
 
-def load_kestrel(state: ClusterState, candidates: Sequence[CandidatePod], translator: Translator) -> DryRunScheduler:
+def load_kestrel(state: ClusterState, candidates: Sequence[CandidatePod]) -> DryRunScheduler:
     """Load a state into Kestrel for placing the `candidates`.
 
     Raises:
@@ -72,8 +73,8 @@ def load_kestrel(state: ClusterState, candidates: Sequence[CandidatePod], transl
     if unreadable := [text for text in invalid if text.endswith(UNKNOWN_SUFFIX_MSG) and " (Node " in text]:
         raise PreviewError("\n".join(unreadable))
     algorithm = KestrelAlgorithm(state.firmware, strict=state.is_strict)
-    translate = partial(translator.translate_pod, overhead=algorithm.overhead)
-    translated_nodes = [translator.translate_node(node) for node in state.nodes]
+    translate = partial(translate_pod, overhead=algorithm.overhead)
+    translated_nodes = [translate_node(node) for node in state.nodes]
     new = [_translate_candidate(pod, translate(pod.obj)) for pod in candidates]
     bound_objects = (
         _with_priority(pod, state) for pod in sorted(filter(_is_bound, state.pods), key=get_binding_sort_key)
@@ -284,7 +285,7 @@ def _assume_bound_pods(
             )
         entry = cache.new_pod(get_effective_spec(pod.translation.spec, node))
         cache.assume(entry, node.name)
-        yield BoundPod(pod.obj, node.name, entry, tuple(ignored_constraints), pod.translation.unsupported_terms)
+        yield BoundPod(pod.obj, node.name, entry, tuple(ignored_constraints))
 
 
 def _check_nodes(

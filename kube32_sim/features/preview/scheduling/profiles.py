@@ -16,10 +16,7 @@ from kube32_sim.options import KubeletRules
 from kube32_sim.options.profiles import ProfileChoice, choose_profile
 from kube32_sim.scheduler.algorithms import create_algorithm
 from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
-from kube32_sim.scheduler.kestrel.translation.objects import (
-    Translator,
-    get_binding_sort_key,
-)
+from kube32_sim.scheduler.kestrel.translation.objects import get_binding_sort_key
 from kube32_sim.scheduler.kube32.algorithm import Kube32Algorithm
 from kube32_sim.scheduler.kubernetes.algorithm import KubernetesAlgorithm
 
@@ -29,7 +26,7 @@ def create_dry_run(
 ) -> DryRunScheduler:
     """Load a state for placing the `candidates` pods. Raise PreviewError for what Kestrel does not support."""
     if profile == KestrelAlgorithm.name:
-        return load_kestrel(state, candidates, Translator())
+        return load_kestrel(state, candidates)
     algorithm = create_algorithm(profile, state.scheduler_config, state.firmware)
     cache = algorithm.cache
     for kind in algorithm.model.related_kinds.values():

@@ -108,11 +108,6 @@ def decode_strictly(
     return obj
 
 
-def select_pod_strategy(lenient: bool) -> Strategy:
-    """Return the Pod strategy: kube32's if `lenient` is set, and the upstream strategy otherwise."""
-    return KUBE32_STRATEGIES[POD.group_resource] if lenient else POD.strategy
-
-
 def decode_existing(manifest: Manifest, resource_type: ResourceType, warnings: Warnings | None = None) -> JsonObject:
     """Decode and default an existing object, and add its unknown fields to `warnings`.
 
@@ -132,7 +127,7 @@ def decode_existing(manifest: Manifest, resource_type: ResourceType, warnings: W
         raise _build_preview_error(manifest.display_name, map(str, field_errors))
     # Apply kube32's defaults, which do not copy a pod's limits to its requests. If the pod comes from a server that
     # does copy them, it already has those requests.
-    (select_pod_strategy(lenient=True) if resource_type is POD else resource_type.strategy).set_defaults(obj)
+    (KUBE32_STRATEGIES[POD.group_resource] if resource_type is POD else resource_type.strategy).set_defaults(obj)
     for field in unknown:
         warnings.add(Kind.INVALID_FIELD, manifest.display_name, problem=field_validation.format_unknown_field(field))
     return obj

@@ -56,16 +56,6 @@ BOARD = "node:board"  # the pseudo-label of every board; real label keys have no
 _BOARD_TERM = parse_node_term({"matchExpressions": [{"key": BOARD, "operator": "Exists"}]})
 
 
-class Translator:
-    """Converter of Nodes and Pods to Kestrel's model. This base class does not cache its results."""
-
-    def translate_node(self, obj: JsonObject) -> tuple[Node, list[FieldProblem]]:
-        return translate_node(obj)
-
-    def translate_pod(self, obj: JsonObject, overhead: Overhead) -> PodTranslation:
-        return translate_pod(obj, overhead)
-
-
 def translate_node(node: JsonObject) -> tuple[Node, list[FieldProblem]]:
     """Convert a node to Kestrel's model, and return it with its validation problems.
 

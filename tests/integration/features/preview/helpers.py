@@ -10,7 +10,6 @@ from kube32_sim.cluster.engine import Engine
 from kube32_sim.cluster.preview import PreviewControlPlane
 from kube32_sim.features.preview.cluster_copy.opening import open_copy
 from kube32_sim.features.preview.questions.apply.prediction import predict
-from kube32_sim.features.preview.questions.kestrel.placer import PodPlacer
 from kube32_sim.features.preview.results import CandidatePod, Prediction
 from kube32_sim.features.preview.scheduling.profiles import create_dry_run
 from kube32_sim.features.preview.source.state import ClusterState
@@ -128,9 +127,6 @@ async def simulate_pods(state: ClusterState, *pods: JsonObject) -> list[tuple[st
 
 def create_placer(profile: str, state: ClusterState, pods: Sequence[CandidatePod]) -> Callable[[CandidatePod], str]:
     """Return a function that places one more pod with the scheduler alone, and returns the node that runs it, or ""."""
-    if profile == "kestrel":
-        placer = PodPlacer(state, pods)
-        return lambda pod: placer.place(pod, details=False).node
     scheduler = create_dry_run(state, profile, pods)
     return lambda pod: getattr(scheduler.schedule(pod.obj), "node", "")
 

@@ -21,7 +21,6 @@ from kube32_sim.client import DEPLOYMENTS, NODES, PODS
 from kube32_sim.cluster.engine import Engine
 from kube32_sim.features.preview import resource
 from kube32_sim.features.preview.output.placements import build_document
-from kube32_sim.features.preview.source import live
 from kube32_sim.features.preview.source.reading import read_cluster
 from tests.integration.features.preview.helpers import PREVIEWS, named, preview, simulate, to_manifests
 from tests.integration.features.preview.random_cluster import ONLY_SCHEDULER, RandomCluster
@@ -115,40 +114,6 @@ async def test_kestrel_server_previews_with_both_profiles() -> None:
             result = await preview(cluster, profile=profile, pods=pods)
             assert result == await cli_preview(cluster, pods, profile)
             assert profile == "kestrel" or nodes_by_pod(result) == {"one": "a", "two": None}
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("seed", seeds(range(10, 16)))
-async def test_translation_cache_tracks_cluster_changes(seed: int) -> None:
-    async with Engine(ONLY_SCHEDULER) as cluster:
-        generator = RandomCluster(cluster, seed)
-        await generator.populate()
-        for number in range(12):
-            roll = generator.rng.random()
-            existing = (await cluster.client.list(PODS, namespace="default")).items
-            if roll < 0.4:
-                await generator.add_pod(f"more-{number}")
-            elif roll < 0.7:
-                await generator.report(f"n{generator.rng.randrange(6)}")
-            elif existing:
-                await cluster.client.delete(PODS, "default", generator.rng.choice(existing)["metadata"]["name"])
-            await cluster.advance(2)  # A preview lets pending pods go first.
-            pods = [sized_pod("x", f"{10 + number}Ki"), sized_pod("y", "12Ki")]
-            result = await preview(cluster, profile="kestrel", pods=pods)
-            async with cluster.copy() as copy:  # It has no cache.
-                assert result == await preview(copy, profile="kestrel", pods=pods)
-
-
-async def test_translation_cache_is_dropped_above_size_limit(cluster: Engine, monkeypatch: pytest.MonkeyPatch) -> None:
-    created = []
-    monkeypatch.setattr(resource, "TranslationCache", lambda: created.append(1) or live.TranslationCache())
-    for limit, expected in ((1, 2), (100, 1)):
-        monkeypatch.setattr(resource, "MAX_CACHED_OBJECTS", limit)
-        created.clear()
-        for _ in range(2):
-            tolerating = pod("web", requests=SMALL, spec={"tolerations": [{"operator": "Exists"}]})
-            assert nodes_by_pod(await preview(cluster, profile="kestrel", pods=[tolerating])) == {"web": "a"}
-        assert len(created) == expected
 
 
 async def test_preview_works_without_scheduler() -> None:

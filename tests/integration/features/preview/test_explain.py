@@ -54,6 +54,8 @@ def change_state(state: ClusterState, changes: Sequence[ProposedChange]) -> Clus
 
 def can_place(state: ClusterState, candidate: CandidatePod, profile: str) -> bool:
     try:
+        if profile == "kestrel":  # It may have to preempt.
+            return create_dry_run(state, profile, [candidate]).can_run(candidate.obj)
         return bool(create_placer(profile, state, [candidate])(candidate))
     except PreviewError:
         return False

@@ -5,32 +5,21 @@ from dataclasses import replace
 
 import pytest
 
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.features.preview.output.warnings import format_warnings
-from kube32_sim.features.preview.questions.kestrel.admission import admit_pods
-from kube32_sim.features.preview.questions.kestrel.placer import PodPlacer
 from kube32_sim.features.preview.results import CandidatePod, NodeResult, PreviewError, Victim
-from kube32_sim.features.preview.source.reading import read_file
+from kube32_sim.features.preview.scheduling.kestrel_input import load_kestrel
 from kube32_sim.features.preview.source.state import ClusterState
-from kube32_sim.kestrel import run
 from kube32_sim.kestrel.cluster import Cluster
 from kube32_sim.kestrel.specs import InvalidSpecError, parse_node, parse_pod
-from tests.integration.features.preview.exports import (
-    MODE_VARIABLE,
-    failing,
-    mounting,
-    namespace,
-    service,
-    updated,
-    webhook,
-    write_export,
-)
-from tests.integration.features.preview.helpers import NOW, machine, quota, to_manifests
 from tests.integration.features.preview.translated import (
     REQUIRED,
+    choose_node,
     node_object,
     on_node,
     placements,
     pod_from_kestrel,
+    predict_pods,
     preview_operations,
     state_of,
     submitted_pods,
@@ -111,7 +100,7 @@ def test_victims_are_listed_in_eviction_order():
         pod("bigger", 10, priority=9),
     ]
     actual = preview_operations(operations)
-    assert nodes_of(actual) == ["n1", "n1", "n2", "", "n1"]
+    assert nodes_of(actual) == ["", "", "n2", "", "n1"]
     assert actual[-1].victims == (Victim("default/two", 0), Victim("default/one", 1))
     assert actual[-1].message.endswith("after evicting 2 pods")
 
@@ -165,65 +154,38 @@ def random_operations(preset: str, seed: int):
     return [*nodes.values()], [*pods.values()]
 
 
-def victim_outcomes(placement):
-    return [f"{victim.pod.partition('/')[2]} {victim.node or 'pending'}" for victim in placement.victims]
-
-
-def expected_outcomes(events):
-    """Return the final placement of each victim in Kestrel's log, in eviction order."""
-    entries = [event.split(" ") for event in events]
-    evicted = [name for action, name, *_ in entries if action == "evict"]
-    outcomes = {
-        name: rest[0] if rest else "pending" for action, name, *rest in entries if action in ("bind", "pending")
-    }
-    return [f"{name} {outcomes[name]}" for name in evicted]
-
-
-PRESETS = ("preemption", "affinity", "repelled", "stacks", "lonely", "static")
+def translate_bound_pods(cluster, specs):
+    """Return Kestrel's bound pods as Pods that started in the order in which it bound them."""
+    return [
+        on_node(pod_from_kestrel(name, specs[name]), item.node.name, format_rfc3339(item.seq))
+        for name, item in reversed(cluster.pods.items())
+        if item.node is not None
+    ]
 
 
 @pytest.mark.sample(2)
-@pytest.mark.parametrize("preset", PRESETS)
-def test_random_sequences_match_kestrel(preset):
+@pytest.mark.parametrize("preset", ["preemption", "affinity", "repelled", "stacks", "lonely", "static"])
+def test_translated_cluster_gets_the_node_and_the_victims_that_kestrel_chooses(preset):
     placed = evicted = 0
     for seed in range(25):
         nodes, pods = random_operations(preset, seed)
-        results = run([*nodes, *pods])[len(nodes) :]
-        actual = preview_operations([*nodes, *pods])
-        assert [placement.node or "error: unschedulable" for placement in actual] == results, seed
-        placed += sum(bool(placement.node) for placement in actual)
-        evicted += sum(len(placement.victims) for placement in actual)
-    assert placed > 100
-    assert evicted or preset not in ("preemption", "stacks")
-
-
-@pytest.mark.sample(2)
-@pytest.mark.parametrize("preset", PRESETS)
-def test_preview_from_partially_filled_cluster_matches_kestrel(preset):
-    evicted = 0
-    for seed in range(25):
-        nodes, pods = random_operations(preset, seed)
+        specs = {name: spec for _, name, spec in pods}
         cluster = Cluster()
         for _, name, spec in nodes:
             cluster.add_node(parse_node(name, spec))
-        half = len(pods) // 2
-        for _, name, spec in pods[:half]:
-            cluster.submit(name, parse_pod(spec))
-        bound = [
-            on_node(pod_from_kestrel(name, spec), existing.node.name, f"2026-01-01T00:00:{existing.seq:02d}Z")
-            for _, name, spec in pods[:half]
-            if (existing := cluster.pods.get(name)) is not None and existing.node is not None
-        ]
-        candidates = submitted_pods(pods[half:])
-        placer = PodPlacer(state_of(nodes, *bound[::-1]), candidates)
-        for (_, name, spec), candidate in zip(pods[half:], candidates, strict=True):
-            before = len(cluster.log)
-            bound = cluster.submit(name, parse_pod(spec))
-            expected_node = bound.node if bound is not None else None
-            placement = placer.place(candidate, details=False)
-            assert placement.node == (expected_node.name if expected_node else ""), (seed, name)
-            assert victim_outcomes(placement) == expected_outcomes(cluster.log[before:]), (seed, name)
-            evicted += len(placement.victims)
+        for name, spec in specs.items():
+            new = pod_from_kestrel(name, spec)
+            scheduler = load_kestrel(state_of(nodes, *translate_bound_pods(cluster, specs)), [CandidatePod(new)])
+            decision = scheduler.algorithm.decide(scheduler.get_spec(new))
+            chosen = decision.node or decision.nominated
+            names = {item.entry.name: item.obj["metadata"]["name"] for item in scheduler.list_existing()}
+            result = cluster.submit(name, parse_pod(spec))
+            assert chosen == (result.node.name if result else ""), (seed, name)
+            expected_victims = [victim.name for victim in result.victims] if result else []
+            assert [names[key] for key in decision.victims] == expected_victims, (seed, name)
+            placed += bool(result)
+            evicted += len(expected_victims)
+    assert placed > 100
     assert evicted or preset not in ("preemption", "stacks")
 
 
@@ -284,9 +246,9 @@ def test_only_bound_unfinished_pods_use_resources():
     for item, phase in zip(finished, ("Succeeded", "Failed"), strict=True):
         item["status"]["phase"] = phase
     state = state_of([node("n", 4)], *finished, pod_from_kestrel("pending", full))
-    assert nodes_of(placements(state, pod_from_kestrel("p", full))) == ["n"]
+    assert choose_node(state, pod_from_kestrel("p", full)) == "n"
     terminating = on_node(pod_from_kestrel("going", full, deletionTimestamp="2026-01-01T00:00:00Z"), "n")
-    assert nodes_of(placements(state_of([node("n", 4)], terminating), pod_from_kestrel("p", full))) == [""]
+    assert choose_node(state_of([node("n", 4)], terminating), pod_from_kestrel("p", full)) == ""
 
 
 def test_overcommitted_node_reports_negative_free_amount():
@@ -296,14 +258,8 @@ def test_overcommitted_node_reports_negative_free_amount():
     assert actual.node == "n2"
 
 
-def place_pods(state, *pods):
-    candidates = [CandidatePod(item) for item in pods]
-    placer = PodPlacer(state, candidates)
-    return placer, [placer.place(item, details=False) for item in candidates]
-
-
 def warnings_of(state, *pods):
-    return format_warnings(place_pods(state, *pods)[0].warnings)
+    return format_warnings(predict_pods(state, *pods).warnings)
 
 
 def test_supported_pods_produce_no_warnings():
@@ -314,7 +270,7 @@ def test_supported_pods_produce_no_warnings():
 
 def test_exceeding_node_pod_limit_warns():
     state = state_of([node("n1"), node("n2")], on_node(sized_pod("there", cpu=1, mem=1), "n1"))
-    state.nodes[0]["status"]["allocatable"]["pods"] = 2
+    state.nodes[0]["status"]["allocatable"]["pods"] = "2"
     state.nodes[1]["status"]["allocatable"]["pods"] = "110"
     pods = [sized_pod(f"p{number}", cpu=1, mem=1, selector={"kubernetes.io/hostname": "n1"}) for number in range(3)]
     assert warnings_of(state, *pods[:1]) == []
@@ -322,23 +278,12 @@ def test_exceeding_node_pod_limit_warns():
     assert warnings_of(state, *pods) == expected
     crowd = [sized_pod(f"p{number}", cpu=1, mem=1, selector={"kubernetes.io/hostname": "n2"}) for number in range(2)]
     urgent = sized_pod("urgent", cpu=10, priority=1)
-    state.nodes[1]["status"]["allocatable"]["pods"] = 2
-    placer, actual = place_pods(state, *crowd, urgent)
-    assert actual[-1].victims == (Victim("default/there", 0, "n2"),)
+    state.nodes[1]["status"]["allocatable"]["pods"] = "2"
+    prediction = predict_pods(state, *crowd, urgent)
+    assert prediction.placements[-1].victims == (Victim("default/there", 0, "n2"),)
     assert "node n2 would exceed its pod limit of 2, which the kestrel profile does not enforce" in format_warnings(
-        placer.warnings
+        prediction.warnings
     )
-
-
-def test_unsupported_fields_of_bound_pod_matter_only_on_eviction():
-    victim = on_node(sized_pod("hopeful", cpu=6), "n1")
-    victim["spec"]["topologySpreadConstraints"] = [{"topologyKey": "zone"}]
-    state = state_of([node("n1")], victim)
-    placer, _ = place_pods(state, sized_pod("p", cpu=1, mem=1), sized_pod("q", cpu=9))
-    assert not placer.has_side_effects(state)
-    placer, [actual] = place_pods(state, sized_pod("p", cpu=9, priority=1))
-    assert actual.victims == (Victim("default/hopeful", 0),)
-    assert placer.has_side_effects(state)
 
 
 def test_unsupported_anti_affinity_matters_only_for_pods_it_selects():
@@ -348,24 +293,9 @@ def test_unsupported_anti_affinity_matters_only_for_pods_it_selects():
     database = on_node(sized_pod("db", cpu=6, labels={"app": "db"}), "n1")
     state = state_of([node("n1"), node("n2", 8)], loner, database)
     assert warnings_of(state, sized_pod("p", cpu=1, mem=1)) == []
-    placer, [actual] = place_pods(state, sized_pod("p", cpu=10, priority=1))
-    assert actual.victims == (Victim("default/db", 0, "n2"),)
-    assert placer.has_side_effects(state)
-    database["metadata"]["labels"] = {"app": "web"}
-    placer, _ = place_pods(state, sized_pod("p", cpu=10, priority=1))
-    assert not placer.has_side_effects(state)
     selected = sized_pod("p", cpu=1, mem=1, labels={"app": "db"})
     with pytest.raises(PreviewError, match=r"^pod default/loner on node n2: spec\.affinity\.podAntiAffinity"):
-        PodPlacer(state, [CandidatePod(selected)])
-
-
-def test_pods_with_duplicate_names_are_all_counted():
-    state = state_of([node("n1", 4)], on_node(sized_pod("web-0", cpu=2), "n1"))
-    duplicate = sized_pod("web-0", cpu=2)
-    _, actual = place_pods(state, duplicate, sized_pod("web-1", cpu=1))
-    assert nodes_of(actual) == ["n1", ""]
-    urgent = sized_pod("urgent", cpu=4, priority=1)
-    assert {victim.pod for victim in place_pods(state, duplicate, urgent)[1][-1].victims} == {"default/web-0"}
+        load_kestrel(state, [CandidatePod(selected)])
 
 
 def test_anti_affinity_shorthand_separates_pods():
@@ -373,22 +303,19 @@ def test_anti_affinity_shorthand_separates_pods():
     assert nodes_of(preview_operations(operations)) == ["n1", "n2"]
 
 
-def test_finalize_shows_evicted_pod_as_pending():
+def test_preview_shows_evicted_pod_as_pending():
     low = sized_pod("low", cpu=3)
     high = sized_pod("high", cpu=3, priority=10)
-    placer, placed = place_pods(state_of([node("n1", 4)]), low, high)
-    assert [placement.node for placement in placed] == ["n1", "n1"]
-    first, second = placer.finalize(placed)
+    first, second = placements(state_of([node("n1", 4)]), low, high)
     assert (first.node, first.score, first.note) == ("", None, "evicted from n1 for default/high, now pending")
     assert first.message == "Preempted by default/high on node n1"
-    assert second == placed[1]
+    assert second.node == "n1"
 
 
-def test_finalize_shows_evicted_pod_on_its_new_node():
+def test_preview_shows_evicted_pod_on_its_new_node():
     low = sized_pod("low", cpu=3)
     high = sized_pod("high", cpu=4, priority=10, selector={"kubernetes.io/hostname": "n1"})
-    placer, placed = place_pods(state_of([node("n1", 4), node("n2", 3)]), low, high)
-    first, _ = placer.finalize(placed)
+    first, _ = placements(state_of([node("n1", 4), node("n2", 3)]), low, high)
     assert (first.node, first.note) == ("n2", "evicted from n1 for default/high")
     assert first.message == "Successfully assigned default/low to n2"
 
@@ -398,9 +325,10 @@ def test_priority_class_resolves_priority_of_existing_pod():
     existing["spec"] |= {"nodeName": "n1", "priorityClassName": "low"}
     candidate = sized_pod("new", cpu=3000, priority=5)
     state = state_of([node("n1", 4000)], existing)
-    assert "unknown PriorityClass 'low'; the node is excluded" in format_warnings(PodPlacer(state).warnings)[-1]
-    placer = PodPlacer(replace(state, objects={"PriorityClass": [{"metadata": {"name": "low"}, "value": 4}]}), [])
-    assert placer.place(CandidatePod(candidate), details=False).victims == (Victim("default/old", 4),)
+    assert "unknown PriorityClass 'low'; the node is excluded" in format_warnings(load_kestrel(state, []).warnings)[-1]
+    state = replace(state, objects={"PriorityClass": [{"metadata": {"name": "low"}, "value": 4}]})
+    assert choose_node(state, candidate) == "n1"
+    assert choose_node(state, sized_pod("new", cpu=3000, priority=4)) == ""
 
 
 def test_unready_nodes_warn():
@@ -410,32 +338,3 @@ def test_unready_nodes_warn():
     assert "for n1, Kestrel ignores that the node is not Ready, because it checks only taints" in warnings
     unready["spec"] = {"taints": [{"key": "node.kubernetes.io/unreachable", "effect": "NoSchedule"}]}
     assert warnings_of(ClusterState([unready], [])) == []
-
-
-NEW_POD = objects.named_pod("p")
-BEYOND_KESTREL = {
-    "webhook": ([webhook("hook")], NEW_POD),
-    "quota": ([quota(pods="9")], NEW_POD),
-    "pending pod": ([objects.named_pod("earlier")], NEW_POD),
-    "terminating pod": ([updated(objects.named_pod("old", nodeName="a"), "metadata", deletionTimestamp=NOW)], NEW_POD),
-    "namespace rule": ([namespace("default", {"openshift.io/node-selector": "pool=app"})], NEW_POD),
-    "existing pod": ([objects.named_pod("p", nodeName="a")], NEW_POD),
-    "hook": ([], objects.with_metadata(NEW_POD, annotations={"helm.sh/hook": "test"})),
-    "invalid pod": ([], objects.named_pod("No Name")),
-    "invalid image": ([], objects.pod_manifest({"image": "No Image"})),
-    "nodeName": ([], objects.named_pod("p", nodeName="a")),
-    "claim": ([objects.claim_manifest("data")], objects.named_pod("p", **mounting())),
-    "command": ([], objects.pod_manifest({"command": ["false"]})),
-    "init container": ([], objects.named_pod("p", initContainers=[objects.container(name="init")])),
-    "cordoned node": ([machine("b", unschedulable=True)], NEW_POD),
-    "failing pod": (failing("old", ["a"]), NEW_POD),
-    "Service": ([service("web", "web")], objects.with_metadata(NEW_POD, labels={"app": "web"})),
-    "missing key": ([objects.namespaced_config_map("c")], objects.pod_manifest({"env": [MODE_VARIABLE]})),
-    "missing Secret": ([], objects.pod_manifest({"envFrom": [{"secretRef": {"name": "db"}}]})),
-}
-
-
-@pytest.mark.parametrize(("existing", "new"), BEYOND_KESTREL.values(), ids=BEYOND_KESTREL)
-def test_input_that_kestrel_does_not_model_is_left_to_the_copy_of_the_cluster(tmp_path, existing, new):
-    state = read_file(write_export(tmp_path / "state.json", [machine("a"), *existing]))
-    assert admit_pods(to_manifests(new), state) is None

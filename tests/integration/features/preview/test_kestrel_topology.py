@@ -1,13 +1,12 @@
 """Test what a preview reports about nodes that Kestrel's model cannot represent exactly."""
 
 from kube32_sim.features.preview.output.warnings import format_warnings
-from kube32_sim.features.preview.questions.kestrel.placer import PodPlacer
 from kube32_sim.features.preview.results import CandidatePod
+from kube32_sim.features.preview.scheduling.kestrel_input import load_kestrel
 from kube32_sim.features.preview.source.state import ClusterState
 from tests.integration.features.preview.translated import (
     TOPOLOGY_KEYS,
     affinity,
-    container,
     node_object,
     on_node,
     placements,
@@ -40,8 +39,8 @@ def test_zone_terms_require_zone_label_on_every_node():
         "label every node with topology.kubernetes.io/zone (with kubectl, or in a fleet file), "
         "or use the topologyKey kubernetes.io/hostname"
     ]
-    placer = PodPlacer(state, [CandidatePod(ONE_PER_NODE)])
-    assert format_warnings(placer.warnings) == []
+    scheduler = load_kestrel(state, [CandidatePod(ONE_PER_NODE)])
+    assert format_warnings(scheduler.warnings) == []
 
 
 def test_hostname_terms_require_unique_hostname_labels():
@@ -51,9 +50,9 @@ def test_hostname_terms_require_unique_hostname_labels():
     assert preview_errors(twins, CandidatePod(ONE_PER_NODE)) == [
         "duplicate label kubernetes.io/hostname=x on nodes n1, n2: pod default/p has hostname affinity terms"
     ]
-    assert format_warnings(PodPlacer(twins, [CandidatePod(pod_to_translate())]).warnings) == []
+    assert format_warnings(load_kestrel(twins, [CandidatePod(pod_to_translate())]).warnings) == []
     unnamed = ClusterState([labeled_node("n1"), labeled_node("n2", hostname="other"), labeled_node("n3")], [])
-    assert format_warnings(PodPlacer(unnamed, [CandidatePod(ONE_PER_NODE)]).warnings) == [
+    assert format_warnings(load_kestrel(unnamed, [CandidatePod(ONE_PER_NODE)]).warnings) == [
         "no label kubernetes.io/hostname on nodes n1, n3: assuming the node name"
     ]
 
@@ -67,23 +66,13 @@ def test_zone_anti_affinity_is_ignored_on_node_without_zone():
     assert placements(zoned, newcomer)[0].node == ""
 
 
-def test_evicting_pod_with_ignored_zone_terms_needs_the_copy_of_the_cluster():
-    everything = CandidatePod(pod_to_translate(container({"cpu": "4"}), priority=1))
-    evicted = on_node(pod_to_translate(container({"cpu": "1"}), affinity=ONE_PER_ZONE["spec"]["affinity"]), "n")
-    for zone, needs_copy in (({}, True), ({"zone": "a"}, False)):
-        state = ClusterState([labeled_node("n", hostname="n", **zone)], [evicted])
-        placer = PodPlacer(state, [everything])
-        assert len(placer.place(everything, details=False).victims) == 1
-        assert placer.has_side_effects(state) == needs_copy
-
-
 def test_soft_taint_warning_lists_nodes():
     nodes = [
         node_object(f"n{number}", {**NODE_SPEC, "taints": [{"key": "k", "effect": "PreferNoSchedule"}]})
         for number in range(7)
     ]
     nodes[0]["spec"]["taints"] = [{"key": "k", "value": "v", "effect": "PreferNoSchedule"}]
-    assert format_warnings(PodPlacer(ClusterState(nodes, []), []).warnings) == [
+    assert format_warnings(load_kestrel(ClusterState(nodes, []), []).warnings) == [
         "for n0, Kestrel ignores the soft taint k=v:PreferNoSchedule",
         "for n1, n2, n3, n4, n5, n6, Kestrel ignores the soft taint k:PreferNoSchedule",
     ]
@@ -91,6 +80,6 @@ def test_soft_taint_warning_lists_nodes():
 
 def test_pod_on_missing_node_produces_warning():
     state = ClusterState([node_object("n", NODE_SPEC)], [on_node(pod_from_kestrel("lost", SMALL), "gone")])
-    assert format_warnings(PodPlacer(state, []).warnings) == [
+    assert format_warnings(load_kestrel(state, []).warnings) == [
         "pod default/lost on node gone: the pod is ignored because its node does not exist"
     ]

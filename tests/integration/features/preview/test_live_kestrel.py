@@ -11,10 +11,11 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_finished, is_terminating
 from kube32_sim.client import NODES, PODS, PRIORITY_CLASSES
 from kube32_sim.cluster.engine import Engine
-from kube32_sim.features.preview.questions.kestrel.placer import PodPlacer
-from kube32_sim.features.preview.results import CandidatePod, Placement
-from kube32_sim.features.preview.source.state import ClusterState
+from kube32_sim.features.preview.results import Placement
+from kube32_sim.features.preview.source.reading import read_cluster
+from tests.integration.features.preview.helpers import simulate, to_manifests
 from tests.integration.features.preview.translated import node_object, pod_from_kestrel
+from tests.support.objects import with_kind
 from tests.support.seeds import seeds
 from tests.unit.kestrel.sequences import PRESETS, SequenceGenerator
 
@@ -57,10 +58,9 @@ def random_cluster(preset: str, seed: int, pod_count: int = 14) -> tuple[list[Js
 
 async def preview_pod(cluster: Engine, pod: JsonObject) -> Placement:
     """Preview a pod against the cluster's current state."""
-    nodes = (await cluster.client.list(NODES)).items
-    pods = (await cluster.client.list(PODS)).items
-    candidates = [CandidatePod(pod)]
-    return PodPlacer(ClusterState(nodes, pods), candidates).place(candidates[0], details=False)
+    manifests = to_manifests(with_kind("Pod", pod))
+    (placement,) = (await simulate(await read_cluster(cluster.access, manifests), manifests, "kestrel")).placements
+    return placement
 
 
 async def force_delete(cluster: Engine, names: set[str]) -> None:
@@ -138,5 +138,5 @@ async def test_random_churn_never_overcommits_and_converges(seed: int) -> None:
         assert len(pending) < len(pods)
         for pod in pending:
             assert not pod["status"].get("nominatedNodeName")
-            clone = {**pod, "metadata": {**pod["metadata"], "name": "again"}, "status": {}}
+            clone = {"metadata": {"name": "again", "labels": pod["metadata"]["labels"]}, "spec": pod["spec"]}
             assert (await preview_pod(cluster, clone)).node == ""

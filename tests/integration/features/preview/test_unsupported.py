@@ -3,8 +3,8 @@
 import pytest
 
 from kube32_sim.features.preview.output.warnings import format_warnings
-from kube32_sim.features.preview.questions.kestrel.placer import PodPlacer
 from kube32_sim.features.preview.results import CandidatePod, PreviewError
+from kube32_sim.features.preview.scheduling.kestrel_input import load_kestrel
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.scheduler.kestrel.translation.objects import translate_pod, validate_new_pod
 from tests.integration.features.preview.exports import workload
@@ -12,6 +12,7 @@ from tests.integration.features.preview.helpers import simulate, to_manifests
 from tests.integration.features.preview.translated import (
     REQUIRED,
     affinity,
+    choose_node,
     container,
     node_object,
     on_node,
@@ -230,7 +231,7 @@ def test_existing_pods_may_use_unsupported_fields(spec, field, reason):
     elif repelling:
         assert line in preview_errors(state, newcomer)
     else:
-        assert PodPlacer(state, [newcomer]).place(newcomer, details=False).node == "n"
+        assert choose_node(state, newcomer.obj) == "n"
 
 
 @pytest.mark.parametrize(
@@ -263,16 +264,17 @@ def test_unsupported_existing_term_is_rejected_only_if_it_could_match(extra, cou
             for line in preview_errors(state, newcomer)
         )
     else:
-        assert PodPlacer(state, [newcomer]).place(newcomer, details=False).node == "n"
+        assert choose_node(state, newcomer.obj) == "n"
 
 
 def exclusion_warning(existing):
     """Check that a pod excludes only its own node, and return the warning."""
-    placer = PodPlacer(ClusterState([node_object(name, NODE_SPEC) for name in "no"], [existing]))
-    placement = placer.place(CandidatePod(pod_to_translate(namespace="elsewhere")), details=True)
-    assert placement.node == "o"
-    assert "Kestrel cannot count (default/p: " in placement.node_results[0].reason
-    (warning,) = format_warnings(placer.warnings)
+    scheduler = load_kestrel(ClusterState([node_object(name, NODE_SPEC) for name in "no"], [existing]), [])
+    spec = scheduler.get_spec(pod_to_translate(namespace="elsewhere"))
+    rejected = scheduler.algorithm.run_filters(spec, scheduler.table.nodes.values())
+    assert list(rejected) == ["n"]
+    assert "Kestrel cannot count (default/p: " in rejected["n"]
+    (warning,) = format_warnings(scheduler.warnings)
     return warning
 
 

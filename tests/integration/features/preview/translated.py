@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+import asyncio
 from typing import Any
 
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.features.preview.questions.kestrel.placer import PodPlacer
-from kube32_sim.features.preview.results import CandidatePod, Placement, PreviewError
+from kube32_sim.features.preview.results import CandidatePod, Placement, Prediction, PreviewError
+from kube32_sim.features.preview.scheduling.kestrel_input import load_kestrel
 from kube32_sim.features.preview.source.state import ClusterState
+from tests.integration.features.preview.helpers import named, simulate, to_manifests
 from tests.support import objects
 
 TOPOLOGY_KEYS = {"node": "kubernetes.io/hostname", "zone": "topology.kubernetes.io/zone"}
@@ -73,10 +75,30 @@ def submitted_pods(operations: list[Any]) -> list[CandidatePod]:
     return [CandidatePod(pod_from_kestrel(*arguments)) for name, *arguments in operations if name == "submit"]
 
 
+def predict_pods(state: ClusterState, *pods: JsonObject, details: bool = False) -> Prediction:
+    """Preview pods under Kestrel, with a PriorityClass for each of their priorities."""
+    classes = {}
+    manifests = []
+    for pod in pods:
+        spec = dict(pod["spec"])
+        value, policy = spec.pop("priority", 0), spec.pop("preemptionPolicy", "PreemptLowerPriority")
+        name = spec["priorityClassName"] = f"p{value}-{policy.lower()}"
+        classes[name] = named("scheduling.k8s.io/v1", "PriorityClass", name, value=value, preemptionPolicy=policy)
+        manifests.append(objects.with_kind("Pod", {**pod, "spec": spec}))
+    prediction = asyncio.run(simulate(state, to_manifests(*classes.values(), *manifests), "kestrel", details=details))
+    assert not prediction.rejections
+    return prediction
+
+
 def placements(state: ClusterState, *pods: JsonObject, details: bool = False) -> list[Placement]:
-    candidates = [CandidatePod(pod) for pod in pods]
-    placer = PodPlacer(state, candidates)
-    return [placer.place(pod, details=details) for pod in candidates]
+    return list(predict_pods(state, *pods, details=details).placements)
+
+
+def choose_node(state: ClusterState, pod: JsonObject) -> str:
+    """Return the node that Kestrel selects or nominates for a pod that has passed no admission, or ""."""
+    scheduler = load_kestrel(state, [CandidatePod(pod)])
+    decision = scheduler.algorithm.decide(scheduler.get_spec(pod))
+    return decision.node or decision.nominated
 
 
 def preview_operations(operations: list[Any]) -> list[Placement]:
@@ -111,5 +133,5 @@ def term(match: Any = None, topology: str = "node", **extra: Any) -> JsonObject:
 def preview_errors(state: ClusterState, *pods: CandidatePod) -> list[str]:
     """Return the lines of the PreviewError that the Kestrel profile raises for this input."""
     with pytest.raises(PreviewError) as caught:
-        PodPlacer(state, pods)
+        load_kestrel(state, pods)
     return str(caught.value).splitlines()

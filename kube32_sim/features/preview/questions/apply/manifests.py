@@ -163,8 +163,8 @@ class Applier:
             if manifest.namespace in unprepared or (CRD_KIND in unprepared and is_custom_group(manifest.group)):
                 await self._cluster.catch_up()
                 unprepared.clear()
-            # Kestrel finishes a preemption before it places the next pod, as the shortcut for bare pods does.
-            # A pod that needs hardware never takes that shortcut, and can lose its nomination as in a cluster.
+            # Kestrel's rules finish a preemption before they place the next pod. They know no hardware, so a pod that
+            # needs some can lose its nomination as in a cluster.
             previous = self.applied[-1][1] if self.applied else {}
             follows_preemptor = get_nested(previous, "status.nominatedNodeName") and not uses_hardware(previous["spec"])
             if manifest.kind == "Pod" and follows_preemptor and self._cluster.requeues_standalone_pods:
