@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AbstractAsyncContextManager
 
 from kube32_sim.apimachinery.clock.base import Clock
+from kube32_sim.apimachinery.clock.timers import do_nothing
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import Client, Resource, UnreachableError, WatchEvent
@@ -27,55 +28,55 @@ async def list_and_watch(
     on_event: Callable[[WatchEvent], None],
     *,
     heartbeats: bool = True,
+    on_failure: Callable[[], None] = do_nothing,
 ) -> None:
     """List and then watch the selected objects until cancelled, retrying with exponential backoff.
 
-    `on_list` receives all objects at the start and whenever events may have been missed, and is retried if it raises. A
-    watch that the server closes resumes from its last revision. `heartbeats` is passed to `Client.watch`.
+    A watch that has ended is not resumed, because the server may have been restarted meanwhile. On a virtual clock, the
+    new cluster would accept the old one's revision.
+
+    Args:
+        on_list: Receives all objects before each watch, and is retried if it raises.
+        heartbeats: Is passed to `Client.watch`.
+        on_failure: Is called when a request fails or a watch expires.
     """
-    revision = ""
     delay = INITIAL_WATCH_DELAY
     while True:
         try:
-            if not revision:
-                result = await client.list(resource, field_selector=field_selector)
-                await on_list(result.items)
-                revision = result.resource_version
-                del result  # Do not retain the decoded objects for the duration of the watch.
+            result = await client.list(resource, field_selector=field_selector)
+            await on_list(result.items)
+            revision = result.resource_version
+            del result  # Do not retain the decoded objects for the duration of the watch.
             started = clock.now()
             stream = client.watch(
                 resource, resource_version=revision, field_selector=field_selector, heartbeats=heartbeats
             )
-            revision = await _watch(stream, resource, revision, on_event)
+            if error_status := await _watch(stream, on_event):
+                log.debug("watch of %s ended: %s", resource.plural, error_status.get("message"))
+                on_failure()
             if clock.now() - started >= 1.0:
                 delay = INITIAL_WATCH_DELAY
         except (ApiError, UnreachableError) as error:
             log.debug("failed to watch %s (field selector %r), will retry: %s", resource.plural, field_selector, error)
-            revision = ""
+            on_failure()
         except Exception as error:
             clock.crashes.report(f"a kubelet (watching {resource.plural}, field selector {field_selector!r})", error)
-            revision = ""
         await clock.sleep(delay)
         delay = min(MAX_RETRY_DELAY, delay * 2)
 
 
 async def _watch(
-    stream: AbstractAsyncContextManager[AsyncIterator[WatchEvent]],
-    resource: Resource,
-    revision: str,
-    on_event: Callable[[WatchEvent], None],
-) -> str:
-    """Consume one watch stream. Return the revision to resume from, or "" if a new list is needed."""
+    stream: AbstractAsyncContextManager[AsyncIterator[WatchEvent]], on_event: Callable[[WatchEvent], None]
+) -> JsonObject | None:
+    """Consume one watch stream. Return the Status of the ERROR event that ended it, if there was one."""
     async with stream as events:
         async for event in events:
             if event.type == "ERROR":
-                log.debug("watch of %s ended: %s", resource.plural, event.object.get("message"))
-                return ""
-            revision = event.object["metadata"]["resourceVersion"]
+                return event.object
             if event.type != "BOOKMARK":
                 on_event(event)
             del event  # Do not retain the decoded object until the next event.
-    return revision
+    return None
 
 
 async def try_call(clock: Clock, operation: Callable[[], Awaitable[None]], description: str) -> bool:

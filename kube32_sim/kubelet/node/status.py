@@ -286,7 +286,6 @@ class NodeStatusManager:
         except ApiError as error:
             if error.code != 404:
                 raise
-            log.info("node %s was deleted", self.name)
             self._set_node(None)
         else:
             # Mark the amounts as reported only if the Node's capacity did not change during the request. If it did,
@@ -318,24 +317,35 @@ class NodeStatusManager:
     async def watch(self, register: Callable[[], Any]) -> None:
         """Watch the Node until cancelled.
 
-        Call `register` whenever listing finds that the Node has vanished, for example after a server restart.
+        Call `register` if a list finds that the Node has vanished, as it does when the server restarts. As with a real
+        kubelet, a Node that was deleted is not recreated, unless the connection has failed since.
         """
-        # A Node that `resume` found deleted must stay deleted.
-        is_known_as_deleted = self.node is None
+        stays_deleted = self.node is None  # `resume` found it deleted.
 
         async def on_list(nodes: list[JsonObject]) -> None:
-            nonlocal is_known_as_deleted
+            nonlocal stays_deleted
             if nodes:
+                stays_deleted = False
                 self._observe(nodes[0])
-            elif not is_known_as_deleted:
+            elif not stays_deleted:
+                log.info("the server no longer has node %s; registering it again", self.name)
                 await register()
-            is_known_as_deleted = False
+
+        def on_event(event: WatchEvent) -> None:
+            nonlocal stays_deleted
+            stays_deleted = event.type == "DELETED"
+            self._on_event(event)
+
+        def on_failure() -> None:
+            nonlocal stays_deleted
+            stays_deleted = False
 
         selector = f"metadata.name={self.name}"
-        await list_and_watch(self._client, self._clock, NODES, selector, on_list, self._on_event, heartbeats=False)
+        await list_and_watch(
+            self._client, self._clock, NODES, selector, on_list, on_event, heartbeats=False, on_failure=on_failure
+        )
 
     def _on_event(self, event: WatchEvent) -> None:
-        """Handle a Node event. As with a real kubelet, a deleted Node is not recreated."""
         before = self.state.watch_revision
         self.state.watch_revision = _get_revision(event.object)
         if event.type == "DELETED":

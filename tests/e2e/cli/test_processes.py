@@ -2,6 +2,7 @@
 
 import re
 import signal
+import subprocess
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
@@ -79,14 +80,14 @@ def test_serve_says_that_it_ignores_kube32s_token(tmp_path: Path, monkeypatch: p
 
 
 @contextmanager
-def running_kubelets(directory: Path, *options: str) -> Iterator[None]:
+def running_kubelets(directory: Path, *options: str) -> Iterator[subprocess.Popen[str]]:
     """Run `kube32-sim kubelet` for the duration of the block, and check that it exits cleanly."""
     log = directory / "kubelet.log"
     process = start_command(["kubelet", *options], log)
     assert process.stdout is not None
     with process.stdout:
         try:
-            yield
+            yield process
         finally:
             process.send_signal(signal.SIGTERM)
             code = process.wait(timeout=WAIT_TIMEOUT)
@@ -166,3 +167,21 @@ def test_kubelet_runs_its_own_firmware_and_names_that_of_the_server(tmp_path: Pa
         until(lambda: ready_nodes(http) == {"a"}, "the board is Ready")
         assert http.get("/api/v1/nodes/a")["status"]["allocatable"]["pods"] == "64"
     assert "to match the server, use --firmware baseline" in (tmp_path / "kubelet.log").read_text()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("clock", ["ticking", "virtual"])
+def test_kubelet_that_was_paused_during_a_restart_registers_again(tmp_path: Path, clock: str) -> None:
+    port = str(reserve_port())
+    options = ("--nodes", "0", "--port", port, "--clock", clock)
+    (tmp_path / "second").mkdir()
+    with running_kubelets(tmp_path, "--name", "bench", "--server", f"127.0.0.1:{port}") as kubelet:
+        with running_server(tmp_path, *options) as first, closing(first.http()) as http:
+            http.post(PODS, objects.pod("a", spec={"nodeName": "bench"}))
+            until(lambda: http.get(f"{PODS}/a")["status"]["phase"] == "Running", "the pod runs")
+            kubelet.send_signal(signal.SIGSTOP)
+        with running_server(tmp_path / "second", *options) as second, closing(second.http()) as http:
+            for number in range(100):  # Pass the first cluster's last revision.
+                http.post("/api/v1/namespaces/default/configmaps", {"metadata": {"name": f"c{number}"}})
+            kubelet.send_signal(signal.SIGCONT)
+            until(lambda: ready_nodes(http) == {"bench"}, "the board is Ready")
