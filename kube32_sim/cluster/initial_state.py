@@ -104,6 +104,8 @@ async def open_state(options: ServeOptions) -> InitialState:
         options = await ensure_options(store, options)
         if options.store_config.kind == "sqlite":
             warn_if_world_readable("--store", options.store_config.path)
+        if options.store_config.kind == "memory":
+            _skip_revisions_of_earlier_clusters(store, clock)
         return InitialState(
             clock=clock,
             store=store,
@@ -133,6 +135,7 @@ async def copy_state(
     table = build_builtin_table()
     assert isinstance(template_store, MemoryStore)  # Every backend subclasses MemoryStore.
     store = ClonedStore(template_store, table, clock, omit_private=is_credential)
+    _skip_revisions_of_earlier_clusters(store, clock)
     logs = template_logs.export()
     credentials = await load_credentials(options, store)
     await reissue_stored_tokens(store, credentials.key)
@@ -147,10 +150,25 @@ async def copy_state(
     )
 
 
+def _skip_revisions_of_earlier_clusters(store: Store, clock: Clock) -> None:
+    """Make a new in-memory cluster answer 410 to a client that resumes its watch of an earlier one.
+
+    The revisions continue from the Unix time in microseconds. No cluster writes once a microsecond, so an earlier one
+    has stayed below that. JavaScript and jq hold such a number exactly until it reaches 2**53, in the year 2255.
+    """
+    assert isinstance(store, MemoryStore)
+    if clock.mode != VirtualClock.mode:  # A virtual clock promises the same revisions in every run.
+        store.jump_to_revision(int(RealClock().now() * 1_000_000))
+
+
 def _build_id_generator(options: ServeOptions, store: Store) -> IdGenerator:
     seed = 0 if options.clock not in (None, "real") and options.seed is None else options.seed
-    # The revision keeps a restarted cluster from generating the same names and UIDs again.
-    return IdGenerator(seed, get_last_revision(store))
+    # The revision keeps a restarted cluster from generating the same names and UIDs again. The part of it that
+    # depends on the date is left out, so that a seed gives the same ones in every run.
+    assert isinstance(store, MemoryStore)
+    skipped = sum(len(revisions) + 1 for revisions in store.foreign_revisions)
+    revision = get_last_revision(store)
+    return IdGenerator(seed, revision and revision - skipped)
 
 
 def get_last_revision(store: Store) -> int:

@@ -22,6 +22,7 @@ class ClonedStore(MemoryStore):
         super().__init__(table, clock)
         self._private = {name: value for name, value in other._private.items() if not omit_private(name)}
         self.revision = self.last_revision = other.revision
+        self.foreign_revisions = other.foreign_revisions
         self._limits = other._limits
         self._buckets.oldest_revision = other._buckets.oldest_revision
         for group_resource, bucket in other._buckets.items():

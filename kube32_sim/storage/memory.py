@@ -160,6 +160,7 @@ class MemoryStore:
         decode_cache: DecodeCache | None = None,
     ) -> None:
         self.revision = self.last_revision = 1  # last_revision also counts rolled-back writes
+        self.foreign_revisions: tuple[range, ...] = ()  # see `jump_to_revision`
         self._clock = clock
         self._limits: tuple[float, float, float] = (history_events, history_bytes, history_seconds)
         self._buckets = BucketMap(table)
@@ -174,6 +175,12 @@ class MemoryStore:
         self._private: dict[str, bytes] = {}
         self._bulk: _BulkWrite | None = None
         self._recovered_at = -inf
+
+    def jump_to_revision(self, revision: int) -> None:
+        """Continue from a later revision. Those in between belong to other clusters, and so count as expired."""
+        if revision > self.last_revision:
+            self.foreign_revisions += (range(self.last_revision + 1, revision),)
+            self.revision = self.last_revision = revision
 
     @property
     def durable_revision(self) -> int:
@@ -370,6 +377,9 @@ class MemoryStore:
     def check_history(self, revision: int, group_resource: GroupResource | None) -> None:
         if revision >= self.revision:
             return
+        for foreign in self.foreign_revisions:
+            if revision in foreign:
+                raise CompactedError(revision, foreign.stop)
         if group_resource is None and revision < self.get_oldest_revision():
             raise CompactedError(revision, self.get_oldest_revision())
         skipped = self.list_skipped_writes(revision)
