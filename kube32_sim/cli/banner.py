@@ -4,12 +4,10 @@ from __future__ import annotations
 
 import math
 import os
-import shlex
-import sys
 from collections import Counter
 from pathlib import Path
 
-from kube32_sim.apimachinery.util.command_names import get_kubectl_command, get_sim_command, is_started_by_run_py
+from kube32_sim.apimachinery.output.commands import Commands, export_kubeconfig, get_program_name, is_started_by_run_py
 from kube32_sim.apimachinery.util.hosts import (
     format_url_host,
     get_client_host,
@@ -21,28 +19,17 @@ from kube32_sim.options import BASELINE, KUBECONFIG, LINUX, ServeOptions, get_fi
 MAX_ADDRESSES = 3
 
 
-def _quote(path: Path) -> str:
-    """Quote a path for PowerShell on Windows, and for a POSIX shell elsewhere."""
-    return "'" + str(path).replace("'", "''") + "'" if sys.platform == "win32" else shlex.quote(str(path))
-
-
-def _format_kubeconfig_option(kubeconfig: Path) -> str:
-    """Return what a command of run.py needs to reach this server. Without run.py, the banner sets $KUBECONFIG."""
-    # Unlike Path.expanduser, this does not raise for a user without a home directory.
-    is_default = kubeconfig == Path(os.path.expanduser(KUBECONFIG))
-    return f" --kubeconfig {_quote(kubeconfig)}" if is_started_by_run_py() and not is_default else ""
-
-
 def _format_kubectl_lines(kubeconfig: Path) -> list[str]:
-    """Return a first kubectl command for the platform's usual shell, which on Windows is PowerShell."""
-    if sys.platform == "win32":
-        with_variable = f"$env:KUBECONFIG = {_quote(kubeconfig)}; kubectl get nodes"
-    else:
-        with_variable = f"export KUBECONFIG={_quote(kubeconfig)} && kubectl get nodes"
+    """Return a first kubectl command."""
+    with_variable = export_kubeconfig(str(kubeconfig), "kubectl get nodes")
     if not is_started_by_run_py():
         return [f"kubectl: {with_variable}"]
-    option = _format_kubeconfig_option(kubeconfig)
-    return [f"kubectl: {get_kubectl_command()}{option} get nodes", f"     or: {with_variable}"]
+    # Unlike Path.expanduser, this does not raise for a user without a home directory.
+    if kubeconfig == Path(os.path.expanduser(KUBECONFIG)):  # `run.py kubectl` selects that file by itself.
+        command = f"{get_program_name()} kubectl get nodes"
+    else:
+        command = Commands(kubeconfigs=(str(kubeconfig),)).kubectl("get", "nodes")
+    return [f"kubectl: {command}", f"     or: {with_variable}"]
 
 
 def format_banner(
@@ -66,7 +53,7 @@ def format_banner(
     if has_timeout_option and can_nodes_fail:
         lines += _format_failure_timeline(options, has_simulated_nodes=bool(node_types))
     if options.clock_mode != "real":
-        command = f"{get_sim_command()} clock advance 10s{_format_kubeconfig_option(kubeconfig)}"
+        command = Commands(kubeconfigs=(str(kubeconfig),)).kube32_sim("clock", "advance", "10s")
         lines.append(f"The clock is {options.clock_mode}. To advance it, run:  {command}")
     return lines
 

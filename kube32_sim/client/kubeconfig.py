@@ -18,10 +18,10 @@ from pathlib import Path
 from typing import Any, BinaryIO
 from urllib.parse import unquote
 
+from kube32_sim.apimachinery.output.commands import Commands
 from kube32_sim.apimachinery.serializer import yamltext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.atomic_files import ContentCheck, ForeignFileError, check_replaceable, open_atomically
-from kube32_sim.apimachinery.util.command_names import get_kubectl_command
 from kube32_sim.apimachinery.util.special_files import describe_special_file
 from kube32_sim.client.exec_credentials import ExecPlugin
 from kube32_sim.options import KUBECONFIG, CommandError, OptionError
@@ -48,6 +48,7 @@ class Access:
     Attributes:
         ca: The CA bundle that verifies the server, or None to use the system's CAs.
         namespace: The default namespace of the kubeconfig context, or "".
+        origin: The kubeconfigs and context that the settings were read from, if any.
     """
 
     server: str
@@ -61,6 +62,12 @@ class Access:
     password: str = field(default="", repr=False)
     namespace: str = ""
     exec_plugin: ExecPlugin | None = None
+    origin: Commands | None = field(default=None, compare=False)
+
+    @property
+    def commands(self) -> Commands:
+        """Builds commands that connect to the same server in the same way."""
+        return self.origin or Commands(server=self.server)
 
 
 def build_kubeconfig(access: Access, name: str = CONTEXT_NAME) -> JsonObject:
@@ -136,13 +143,16 @@ def write_kubeconfig(path: Path, access: Access) -> Path:
 
 def warn_about_missing_namespaces(path: Path, namespaces: Collection[str]) -> None:
     """Log each context of a simulator's kubeconfig that selects none of the cluster's `namespaces`."""
+    commands = Commands(kubeconfigs=(str(path),), context=CONTEXT_NAME)
     for name, context in _index_entries(load_kubeconfig(path), "contexts", "context", path).items():
         if (namespace := str(context.get("namespace") or "")) and namespace not in namespaces:
             log.warning(
-                'context %(name)s in %(path)s selects the namespace "%(namespace)s", which this cluster does not have; '
-                "run `%(kubectl)s create namespace %(namespace)s`, or "
-                "`%(kubectl)s config set-context %(name)s --namespace=default`",
-                {"name": name, "path": path, "namespace": namespace, "kubectl": get_kubectl_command()},
+                'context %s in %s selects the namespace "%s", which this cluster does not have; run `%s`, or `%s`',
+                name,
+                path,
+                namespace,
+                commands.kubectl("create", "namespace", namespace),
+                commands.kubectl("config", "set-context", name, "--namespace=default"),
             )
 
 
@@ -306,7 +316,9 @@ def read_access(paths: list[Path], context_name: str = "", server: str = "") -> 
     insecure = cluster.get("insecure-skip-tls-verify") or False
     if not isinstance(insecure, bool):
         raise KubeconfigError(f"the kubeconfig {source}: insecure-skip-tls-verify must be true or false")
+    origin = Commands(kubeconfigs=tuple(str(path.absolute()) for path in paths), context=current)
     access = Access(
+        origin=origin,
         server=cluster["server"],
         token=_get_string(user, "token", source)
         or _decode_token(_read_data_or_file(user, "tokenFile", user_dir) or b"", source),
@@ -324,7 +336,7 @@ def read_access(paths: list[Path], context_name: str = "", server: str = "") -> 
         override = _build_access_from_url(server if "://" in server else f"{scheme}://{server}")
         if scheme == "https" and not override.server.startswith("https:"):
             return replace(override, namespace=access.namespace)  # Do not send the credentials in clear text.
-        access = replace(access, server=override.server)
+        access = replace(access, server=override.server, origin=replace(origin, server=override.server))
     # As in kubectl, static credentials take precedence over the plugin.
     if user.get("exec") is None or access.token or access.username or access.client_certificate:
         return access

@@ -6,17 +6,16 @@ Only apiVersion, kind and name are checked here.
 from __future__ import annotations
 
 import os
-import shlex
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from textwrap import dedent
 from typing import Any
 
+from kube32_sim.apimachinery.output.commands import join_words
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer.decode.diagnose import get_json_type_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.command_names import get_kubectl_command, get_sim_command
 from kube32_sim.apimachinery.util.usage_errors import UsageTypeError, UsageValueError
 from kube32_sim.client.documents import parse_documents
 from kube32_sim.client.models import Model, convert_models, infer_type_meta, is_model
@@ -106,9 +105,8 @@ def parse_manifests(values: Iterable[tuple[Any, str]]) -> list[Manifest]:
 def _expand_path(path: str) -> list[str]:
     """Return the sorted manifest files of a directory, or the path itself if it is not a directory."""
     if path.startswith(("http://", "https://")):
-        raise ManifestError(
-            f"{path}: URLs are not supported; try curl -sSL {shlex.quote(path)} | {get_sim_command()} preview -f -"
-        )
+        download = join_words(["curl", "-sSL", path])
+        raise ManifestError(f"{path}: URLs are not supported; pipe the output of `{download}` to -f -")
     if path == _STDIN or not os.path.isdir(path):
         return [path]
     try:
@@ -197,10 +195,7 @@ def _inherit_type_meta(item: Any, parent: JsonObject) -> Any:
 def _validate_object(value: Any) -> Iterator[str]:
     """Yield the reasons why a value is not a valid manifest."""
     if isinstance(value, list) and value and all(_is_operation(item) for item in value):
-        yield (
-            "this is a list of Kestrel operations, not a manifest; "
-            f"run it with {get_sim_command()} preview --operations FILE"
-        )
+        yield ("this is a list of Kestrel operations, not a manifest; pass it to the option --operations of preview")
         return
     if not isinstance(value, dict):
         yield f"must be an object, not {_describe_type(value)}"
@@ -214,10 +209,7 @@ def _validate_object(value: Any) -> Iterator[str]:
     if value["apiVersion"].count("/") > 1:
         yield f"apiVersion: unexpected GroupVersion string: {value['apiVersion']}"
     if value["kind"] == _KUSTOMIZATION and value["apiVersion"].startswith("kustomize.config.k8s.io/"):
-        yield (
-            "a Kustomization is not a manifest; "
-            f"try {get_kubectl_command()} kustomize DIRECTORY | {get_sim_command()} preview -f -"
-        )
+        yield ("a Kustomization is not a manifest; pipe the output of `kubectl kustomize DIRECTORY` to -f -")
     elif is_list(value):
         if not isinstance(value.get("items"), list | None):
             yield f"items must be an array, not {_describe_type(value['items'])}"

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 
-from kube32_sim.apimachinery.util.command_names import PROGRAM_ENV_VAR, get_sim_command
+from kube32_sim.apimachinery.output.commands import PROGRAM_ENV_VAR, get_program_name
 from kube32_sim.cli.arguments import (
     check_kubelet,
     clock,
@@ -43,7 +43,7 @@ COMMANDS: Mapping[str, Callable[[Commands], None]] = {
 def build_parser(command: str = "") -> Parser:
     """Build the parser. If `command` is a known command, add only that one, which starts faster."""
     parser = Parser(
-        prog=get_sim_command(),
+        prog=get_program_name(),
         **build_parser_settings(
             "Simulate a Kubernetes control plane and its nodes, without running containers",
             details=[],

@@ -11,8 +11,8 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 from itertools import takewhile
 from typing import TYPE_CHECKING, Any, NoReturn, TypeAlias, TypeVar
 
+from kube32_sim.apimachinery.output.commands import get_program_name, is_started_by_run_py
 from kube32_sim.apimachinery.output.terminal import escape_unprintable
-from kube32_sim.apimachinery.util.command_names import get_sim_command, is_started_by_run_py
 from kube32_sim.options import format_choices, format_invalid_value
 from kube32_sim.options.values import Duration
 
@@ -33,7 +33,7 @@ _KUBE32_FLAGS = (
 def _describe_two_programs() -> str:
     return (
         "Two programs are named kube32-sim, and `kube32 sim` starts the first one on PATH. This one simulates kube32's "
-        f"API and runs no Wasm; start it with `{get_sim_command()} serve`. To run kube32's own, put it first on PATH "
+        f"API and runs no Wasm; start it with `{get_program_name()} serve`. To run kube32's own, put it first on PATH "
         "or use `kube32 sim --docker`"
     )
 

@@ -7,9 +7,9 @@ from collections import Counter
 
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, parse_time
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.output.commands import Commands
 from kube32_sim.apimachinery.output.terminal import escape_unprintable, format_names, format_table, pluralize
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.command_names import get_sim_command
 from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apis.sim import API_VERSION
 from kube32_sim.cli.commands.output import format_document, write_stdout
@@ -43,7 +43,7 @@ def run(parsed: argparse.Namespace) -> int:
     explanation = call_server(
         access, lambda client: client.create(EXPLANATIONS, "", body), lambda error: _explain_error(access.server, error)
     )
-    write_stdout(_render(explanation, parsed.output))
+    write_stdout(_render(explanation, parsed.output, access.commands))
     return 0
 
 
@@ -54,8 +54,7 @@ def _parse_target(argument: str) -> tuple[str, str]:
     kinds = [kind for kind, short in SHORT_NAMES.items() if alias in (short, kind.lower(), f"{kind.lower()}s")]
     if alias in ("ns", "namespace", "namespaces"):
         raise OptionError(
-            f"{argument}: why does not explain namespaces; a deleted one waits for its pods, so list them with "
-            f"`kubectl get pods -n {name}`, and ask about one"
+            f"{argument}: why does not explain namespaces; a deleted one waits for its pods, so ask about one of those"
         )
     if not kinds:
         raise OptionError(f"{argument}: the kind must be one of {', '.join(SHORT_NAMES).lower()}")
@@ -70,7 +69,7 @@ def _explain_error(server: str, error: ApiError) -> str:
     return error.message if error.code == 404 else ""
 
 
-def _render(explanation: JsonObject, output: str) -> str:
+def _render(explanation: JsonObject, output: str, commands: Commands) -> str:
     if output:
         return format_document(explanation, output)
     status = explanation["status"]
@@ -91,7 +90,7 @@ def _render(explanation: JsonObject, output: str) -> str:
     lines += [line for number in shown for line in _format_cause(number, causes[number], target["uid"], now)]
     if len(shown) < len(causes):
         lines.append(f"Note: {len(shown)} of {len(causes)} steps are shown; use -o yaml to see the older ones.")
-    lines += _format_node_reasons(status)
+    lines += _format_node_reasons(status, commands)
     if containers := status.get("containers"):
         lines += ["", *(f"Container {container['name']}: {container['message']}." for container in containers)]
     lines += [f"Hint: {hint}." for hint in status.get("hints", [])]
@@ -120,12 +119,12 @@ def _format_cause(number: int, cause: JsonObject, uid: str, now: float) -> list[
     return [heading, f"     {author}{message}"]
 
 
-def _format_node_reasons(status: JsonObject) -> list[str]:
+def _format_node_reasons(status: JsonObject, commands: Commands) -> list[str]:
     nodes = status.get("nodes", [])
     if not nodes:
         return []
     pod = f"{status['pod']['namespace']}/{status['pod']['name']}"
-    lines = ["", f"Current result per node (`{get_sim_command()} preview --explain {pod}` looks for a fix):"]
+    lines = ["", f"Current result per node (`{commands.kube32_sim('preview', '--explain', pod)}` looks for a fix):"]
     if len(nodes) <= MAX_NODES and not status.get("nodesLeftOut"):
         return lines + [f"     {line}" for line in format_table([(node["name"], node["reason"]) for node in nodes])]
     for reason, count in Counter(node["reason"] for node in nodes).most_common():

@@ -27,10 +27,10 @@ from kube32_sim.apimachinery.clock.timers import Callback
 from kube32_sim.apimachinery.clock.timestamps import parse_optional_time
 from kube32_sim.apimachinery.group_resources import LEASES, NODES
 from kube32_sim.apimachinery.meta import find_condition, get_annotations, get_name, get_nested
+from kube32_sim.apimachinery.output.commands import get_kubectl_command, get_sim_command
 from kube32_sim.apimachinery.output.terminal import format_names
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.command_names import get_kubectl_command, get_sim_command
 from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apimachinery.warning_log import WarningLog, build_warning_key
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, get_simulated_node_type, is_node_ready

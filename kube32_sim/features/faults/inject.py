@@ -8,7 +8,6 @@ from kube32_sim.apimachinery.errors import ApiError, not_found
 from kube32_sim.apimachinery.meta import get_annotations, get_name
 from kube32_sim.apimachinery.output.terminal import suggest
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.command_names import get_kubectl_command
 from kube32_sim.apimachinery.util.usage_errors import UsageValueError
 from kube32_sim.apis.core.node_state import find_fault_obstacle, has_simulated_kubelet, reports_free_resources
 from kube32_sim.apis.core.pod.state import get_default_container, is_critical, is_finished, list_running_containers
@@ -27,9 +26,7 @@ async def select_nodes(client: Client, selector: str) -> list[str]:
     """Return the names of the nodes that match a label selector. Raise FaultError if there are none."""
     nodes = (await client.list(NODES, label_selector=selector)).items
     if not nodes:
-        raise FaultError(
-            f'no node matches the selector "{selector}"; see `{get_kubectl_command()} get nodes --show-labels`'
-        )
+        raise FaultError(f'no node matches the selector "{selector}"')
     return [get_name(node) for node in nodes]
 
 

@@ -13,9 +13,9 @@ from kube32_controllers.common.node_monitor import is_marked_unknown
 
 from kube32_sim.apimachinery.group_resources import DAEMONSETS, DEPLOYMENTS, JOBS, LEASES, NODES
 from kube32_sim.apimachinery.meta import find_condition, get_annotations, get_conditions, get_name, get_nested
+from kube32_sim.apimachinery.output.commands import get_sim_command
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.command_names import get_sim_command
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, has_simulated_kubelet, reports_free_resources
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apis.sim.annotations import TAKEN_OVER, get_node_fault

@@ -16,10 +16,10 @@ from kube32_sim.apimachinery import errors, quantity
 from kube32_sim.apimachinery.group_resources import NODES, PODS, REPLICA_SETS
 from kube32_sim.apimachinery.meta import get_annotations, get_name, get_nested
 from kube32_sim.apimachinery.options import LogOptions
+from kube32_sim.apimachinery.output.commands import get_kubectl_command, get_sim_command
 from kube32_sim.apimachinery.paths import Endpoint, RequestTarget
 from kube32_sim.apimachinery.serializer.negotiation import get_body_encoding
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.command_names import get_kubectl_command, get_sim_command
 from kube32_sim.apis.core.node_state import MEMORY_FREE_ANNOTATION, has_simulated_kubelet, reports_free_resources
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apis.kube32.memory import WASM_PAGE
@@ -109,7 +109,7 @@ class KubectlHints:
         if is_on_board and (is_never_started or request.subresource == "ephemeralcontainers"):
             raise errors.bad_request(
                 f"pod {request.name} is on a board, which runs only a pod's first container and no ephemeral ones; "
-                f"run kubectl exec or logs with -c {first}, or {_USE_KUBERNETES}"
+                f"select that container with -c {first}, or {_USE_KUBERNETES}"
             )
         if request.subresource == "log" and (warning := self._explain_silence(pod).get(container)):
             log = logs.read(self.registry, request, LogOptions(container, "previous" in context.query, tail_lines=1))

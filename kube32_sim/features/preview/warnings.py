@@ -296,8 +296,8 @@ class Kind(Enum):
     KIND_NOT_EXPORTED = Definition(
         Severity.UNCERTAIN,
         "kinds that were not exported",
-        "{path} has no {objects} objects, so any that the cluster has are ignored; export the cluster with kube32-sim"
-        " snapshot save",
+        "{path} has no {objects} objects, so any that the cluster has are ignored; a snapshot of the cluster has"
+        " all kinds",
     )
     SNAPSHOT_INCOMPLETE = Definition(Severity.UNCERTAIN, "incomplete snapshots", "{objects}")
     OTHER_CONTROLLERS = Definition(

@@ -91,7 +91,7 @@ def _find_differences(group_resource: GroupResource, body: Any, rules: WarningRu
     messages = [f"real kube32 ignores {_format_names(ignored)}"] if ignored else []
     messages += [f"in kube32, {path} {AVAILABILITY.effect}" for path in dict.fromkeys(availability)]
     if expects_eviction:
-        messages.append("in kube32, your own NoExecute taint evicts no pods, so run `kubectl drain` to empty the node")
+        messages.append("in kube32, your own NoExecute taint evicts no pods, so drain the node to empty it")
     if numbers and rules.checks_quantities:
         messages.append(
             "the simulator counts an unquoted number, but real kube32 reads it as 0; for real boards, you must quote "

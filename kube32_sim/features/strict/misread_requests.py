@@ -21,7 +21,7 @@ from kube32_sim.features.strict.warnings import read_with_warning
 
 _DRY_RUN_WARNING = (
     "kube32 ignores dryRun in an Eviction's deleteOptions, so real boards would evict the pod; "
-    "use kubectl drain --dry-run=client, or put dryRun=All in the query"
+    "drain with --dry-run=client, or put dryRun=All in the query"
 )
 
 

@@ -6,9 +6,9 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from kube32_sim.apimachinery.group_resources import NODES, PODS
 from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_controller_of, get_event_time, get_name
+from kube32_sim.apimachinery.output.commands import get_kubectl_command
 from kube32_sim.apimachinery.output.terminal import pluralize
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
-from kube32_sim.apimachinery.util.command_names import get_kubectl_command
 from kube32_sim.apis.core.node_state import get_node_type_name, has_simulated_kubelet, reports_free_resources
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apis.kube32 import modules

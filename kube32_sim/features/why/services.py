@@ -6,9 +6,9 @@ from collections.abc import Iterator, Sequence
 
 from kube32_sim.apimachinery.group_resources import ENDPOINT_SLICES, PODS
 from kube32_sim.apimachinery.meta import get_name, get_nested
+from kube32_sim.apimachinery.output.commands import get_kubectl_command
 from kube32_sim.apimachinery.output.terminal import format_names, format_noun_and_names, pluralize
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.command_names import get_kubectl_command
 from kube32_sim.apis import kube32
 from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.apis.core.pod.state import is_terminating

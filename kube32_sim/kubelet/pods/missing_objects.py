@@ -38,7 +38,7 @@ async def handle_missing_object(runtime: PodRuntime, container: str, kind: str, 
         # Unlike other Events, this one has the remedy, because the pod is stuck until the user acts.
         text = (
             f"it needs the {missing}, which pod {creator} may create, but that pod's command is not run; "
-            f"supply it with kubectl {'patch' if key else 'create'}"
+            "supply it yourself"
         )
         runtime.add_notice(container, f"awaited {missing}", Notice(text, "or run that pod as a local program"))
     return False

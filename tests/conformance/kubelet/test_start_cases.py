@@ -118,7 +118,7 @@ def test_pod_that_waits_for_a_program_says_how_to_let_it_start(cluster: Kube32, 
     assert not get_container(cluster, "agent")["ready"]
     (notice,) = list_notices(cluster)
     assert 'ConfigMap "bundle", which pod default/publisher may create' in notice
-    assert "kubectl create" in notice
+    assert "supply it yourself" in notice
     main.run(["why", "pod/agent", "--server", cluster.url])
     assert capsys.readouterr().out.count(notice.removeprefix("Container main: ")) == 1
     BlockingClient(cluster).create(CONFIG_MAPS, "default", {"metadata": {"name": "bundle"}})

@@ -11,6 +11,7 @@ import pytest
 import yaml
 
 from kube32_sim import Cluster
+from kube32_sim.apimachinery.output.commands import Commands
 from kube32_sim.cli.commands.why import MAX_NODES, _format_node_reasons
 from kube32_sim.testing import Kube32
 from tests.support.commands import CommandResult, RunCommand
@@ -78,8 +79,7 @@ def test_unknown_pod_gets_suggestion(server: Kube32, why: RunCommand) -> None:
         ),
         (
             "ns/barn",
-            "ns/barn: why does not explain namespaces; a deleted one waits for its pods, so list them with "
-            "`kubectl get pods -n barn`, and ask about one",
+            "ns/barn: why does not explain namespaces; a deleted one waits for its pods, so ask about one of those",
         ),
         ("pod/", "'pod/' is missing a pod name; use pod/NAME"),
     ],
@@ -101,12 +101,17 @@ def test_unreachable_server_is_reported(why: RunCommand) -> None:
 def test_reasons_are_aggregated_for_many_nodes() -> None:
     nodes = [{"name": f"n{number}", "reason": "full" if number else "odd"} for number in range(MAX_NODES + 1)]
     pending = {"namespace": "default", "name": "p"}
-    *_, first, second, more = _format_node_reasons({"pod": pending, "nodes": nodes, "nodesLeftOut": 5})
+    *_, first, second, more = _format_node_reasons({"pod": pending, "nodes": nodes, "nodesLeftOut": 5}, Commands())
     assert first.strip() == "10 nodes: full (n1, n2, n3, n4, n5 and 5 more)"
     assert second.strip() == "1 node: odd (n0)"
     assert more.strip() == "and 5 more"
-    assert _format_node_reasons({"pod": pending, "nodes": nodes[:10]})[-1].split() == ["n9", "full"]
-    assert _format_node_reasons({"pod": pending, "nodes": nodes[:11]})[-1].split() == ["1", "node:", "odd", "(n0)"]
+    assert _format_node_reasons({"pod": pending, "nodes": nodes[:10]}, Commands())[-1].split() == ["n9", "full"]
+    assert _format_node_reasons({"pod": pending, "nodes": nodes[:11]}, Commands())[-1].split() == [
+        "1",
+        "node:",
+        "odd",
+        "(n0)",
+    ]
 
 
 def test_namespace_defaults_to_kubeconfig_context(server: Kube32, why: RunCommand, tmp_path: Path) -> None:

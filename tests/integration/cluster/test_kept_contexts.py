@@ -20,8 +20,8 @@ def write_contexts(path, namespaces):
 async def test_context_whose_namespace_is_missing_is_logged_with_the_remedy(tmp_path, caplog, context):
     async with Engine(nodes=0, kubeconfig=write_contexts(tmp_path / "config", {context: "dev"})):
         assert f'context {context} in {tmp_path / "config"} selects the namespace "dev"' in caplog.text
-        assert "kubectl create namespace dev" in caplog.text
-        assert f"kubectl config set-context {context} --namespace=default" in caplog.text
+        assert "--context kube32-sim create namespace dev`" in caplog.text
+        assert f"config set-context {context} --namespace=default" in caplog.text
 
 
 async def test_contexts_whose_namespaces_exist_are_not_logged(tmp_path, caplog):

@@ -44,11 +44,10 @@ def test_banner_offers_the_kubectl_of_run_py(monkeypatch: pytest.MonkeyPatch) ->
     assert banner_lines()[1] == "kubectl: python3 run.py kubectl get nodes"
 
 
-def test_clock_command_of_run_py_names_a_second_servers_kubeconfig(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_clock_command_names_even_the_default_kubeconfig(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv(PROGRAM_ENV_VAR, "python3 run.py")
-    assert banner_lines()[-1].endswith("python3 run.py clock advance 10s --kubeconfig /k")
     monkeypatch.setattr(banner, "KUBECONFIG", KUBECONFIG)
-    assert banner_lines()[-1].endswith("python3 run.py clock advance 10s")
+    assert banner_lines()[-1].endswith("python3 run.py clock advance 10s --kubeconfig /k")
 
 
 def test_banner_offers_kubectl_for_a_server_with_tokens() -> None:
@@ -108,7 +107,7 @@ def test_loopback_banner_shows_url_kubeconfig_and_ui() -> None:
     profile_line = "Profile: kube32, with ESP32 microcontroller boards as nodes, by type: 1 generic, 1 cardputer"
     assert banner_lines(clock="real") == [first, kubectl_line, ui_line, profile_line]
     assert banner_lines()[-1].startswith("The clock is ticking. To advance it")
-    clock_line = "The clock is virtual. To advance it, run:  kube32-sim clock advance 10s"
+    clock_line = "The clock is virtual. To advance it, run:  kube32-sim clock advance 10s --kubeconfig /k"
     assert banner_lines(clock="virtual") == [first, kubectl_line, ui_line, profile_line, clock_line]
     assert banner_lines(nodes=0)[3] == "Profile: kube32, with no simulated nodes"
     assert banner_lines(strict=True)[3].startswith("Profile: kube32 (strict), with ")

@@ -76,7 +76,7 @@ def test_all_errors_are_reported_together(tmp_path):
 
 def test_suggested_download_command_quotes_the_url():
     [error] = problems("https://example.com/app?a=1&b=2")
-    assert "curl -sSL 'https://example.com/app?a=1&b=2' |" in error
+    assert "`curl -sSL 'https://example.com/app?a=1&b=2'`" in error
 
 
 def test_empty_documents_are_skipped(tmp_path):
@@ -177,7 +177,7 @@ def test_duplicate_keys_produce_warnings(tmp_path):
         ("apiVersion: v1\nkind: List\nitems: x", ["items must be an array, not a string"]),
         (
             "apiVersion: kustomize.config.k8s.io/v1beta1\nkind: Kustomization",
-            ["a Kustomization is not a manifest; try kubectl kustomize DIRECTORY | kube32-sim preview -f -"],
+            ["a Kustomization is not a manifest; pipe the output of `kubectl kustomize DIRECTORY` to -f -"],
         ),
     ],
 )

@@ -74,7 +74,7 @@ class InvalidObjectError(Exception):
 COMPUTED_REASON = "this type is computed from Services and Pods"
 WEBHOOK_URL_REASON = (
     "it has a webhook with a url, which would receive this cluster's requests; "
-    "if you want that, apply the configuration with `kubectl apply -f`"
+    "if you want that, apply the configuration yourself"
 )
 
 

@@ -26,7 +26,7 @@ async def test_only_webhook_configurations_with_a_url_are_left_out(cluster, kind
     assert [obj["metadata"]["name"] for obj in (await cluster.client.list(resource)).items] == ["internal"]
     assert result.notes == [
         f"{kind}WebhookConfiguration external: skipped 1 object because it has a webhook with a url, which would "
-        "receive this cluster's requests; if you want that, apply the configuration with `kubectl apply -f`"
+        "receive this cluster's requests; if you want that, apply the configuration yourself"
     ]
 
 
