@@ -62,7 +62,7 @@ ALLOWED = {
         f"{UNMOCKED_TIME}.{name}" for name in ("time", "monotonic", "perf_counter")
     },
     # A slow controller pauses to leave CPU time to other tasks, even while the cluster's clock is held.
-    "kube32_sim/client/runtime/runner.py": {"kube32_sim.apimachinery.clock.real.RealClock"},
+    "kube32_sim/client/runtime/pass_timing.py": {"kube32_sim.apimachinery.clock.real.RealClock"},
     # Secrets must be unpredictable.
     "kube32_sim/cluster/credentials.py": {"secrets.token_urlsafe", "kube32_sim.apimachinery.clock.real.RealClock"},
     "kube32_sim/apiserver/registry/tokens.py": {"secrets.token_bytes"},

@@ -23,7 +23,7 @@ async def test_stale_leader_writes_are_rejected(
     etcd: Etcd, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     """The old leader's controllers keep running, so without fencing each pod would be created twice."""
-    caplog.set_level(logging.DEBUG, "kube32_sim.client.runtime.runner")
+    caplog.set_level(logging.DEBUG, "kube32_sim.client.runtime.failures")
     options = ServeOptions(port=0, nodes=1, reconcile_interval=0.05, store=f"{etcd.url}/deposed", election=ELECTION)
     async with Engine(options) as old:
         assert old.loops.candidate is not None

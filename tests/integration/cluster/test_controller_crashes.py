@@ -52,7 +52,7 @@ async def test_exception_in_each_controller_is_reported(row, monkeypatch):
         [runner] = cluster.loops.latest.manager._runners
         monkeypatch.setattr(type(runner._controller), "prepare", lambda *_: ())
         monkeypatch.setattr(type(runner._controller), "reconcile", crash)
-        runner._on_trigger("default/web")
+        runner._queue.add("default/web")
         with pytest.raises(BackgroundTaskError) as raised:
             await cluster.advance("25h")  # This exceeds the interval of every controller.
     assert str(raised.value).startswith(f"the {row.name} controller (reconciling ")

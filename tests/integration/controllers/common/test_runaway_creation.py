@@ -11,7 +11,7 @@ from kube32_controllers.common.util import pod_control
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.filters.idle import BUSY_WARNING
 from kube32_sim.client import DEPLOYMENTS, EVENTS, JOBS, PODS, REPLICATION_CONTROLLERS, STATEFUL_SETS, Resource
-from kube32_sim.client.runtime import runner
+from kube32_sim.client.runtime import creation_limits
 from kube32_sim.cluster.engine import Engine
 from kube32_sim.options import Limits
 
@@ -76,7 +76,7 @@ async def test_workload_stops_at_unscheduled_pod_limit(
 
 
 async def test_controllers_stop_at_cluster_limit_and_resume(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(runner, "MAX_OBJECTS", LIMIT)
+    monkeypatch.setattr(creation_limits, "MAX_OBJECTS", LIMIT)
     async with Engine(profile="kubernetes", clock="virtual") as cluster:
         await cluster.client.create(DEPLOYMENTS, "default", build_workload({**REPLICAS, "replicas": LIMIT + 2}))
         await cluster.advance("10s")

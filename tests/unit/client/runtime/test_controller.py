@@ -20,9 +20,10 @@ from kube32_sim.client.runtime.controller import (
     SweepingController,
     Update,
 )
+from kube32_sim.client.runtime.failures import is_rejected_by_stored_objects
 from kube32_sim.client.runtime.lister import StoreLister
 from kube32_sim.client.runtime.retries import FutileRetries
-from kube32_sim.client.runtime.runner import DelayingQueue, _is_rejected_by_stored_objects
+from kube32_sim.client.runtime.workqueue import DelayingQueue
 from kube32_sim.storage.interface import StoreUnavailableError
 from tests.support.objects import pod
 from tests.unit.client.runtime.helpers import FakeClient, FakeController
@@ -444,5 +445,5 @@ async def test_futile_retries_are_skipped_in_whole_periods_until_an_object_chang
 
 def test_only_a_webhook_may_change_its_denial_without_a_change_to_an_object():
     denial = build_denied_error("check.example.com", {"code": 403, "reason": "Forbidden"})
-    assert not _is_rejected_by_stored_objects(denial)
-    assert _is_rejected_by_stored_objects(errors.forbidden("", "pods", "p", "a policy replaces the admission webhook"))
+    assert not is_rejected_by_stored_objects(denial)
+    assert is_rejected_by_stored_objects(errors.forbidden("", "pods", "p", "a policy replaces the admission webhook"))

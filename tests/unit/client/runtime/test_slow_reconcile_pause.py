@@ -11,7 +11,7 @@ import pytest
 from kube32_sim.apimachinery.clock import real
 from kube32_sim.apimachinery.clock.host import HostClock
 from kube32_sim.apimachinery.clock.virtual import EPOCH
-from kube32_sim.client.runtime import runner
+from kube32_sim.client.runtime import pass_timing
 from kube32_sim.client.runtime.controller import ReconcileResult
 from tests.support.waiting import NEVER, WAIT_TIMEOUT
 from tests.unit.client.runtime.helpers import FakeController, RunnerEnvironment
@@ -30,7 +30,7 @@ def host(monkeypatch: pytest.MonkeyPatch) -> SimpleNamespace:
 @pytest.fixture
 async def env(host: SimpleNamespace, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[RunnerEnvironment]:
     """A store and the default clock for running fake controllers."""
-    monkeypatch.setattr(runner, "MAX_PAUSE_SECONDS", 0.01)
+    monkeypatch.setattr(pass_timing, "MAX_PAUSE_SECONDS", 0.01)
     env = RunnerEnvironment(HostClock())
     env.clock.start()
     yield env
@@ -101,7 +101,7 @@ async def test_pause_does_not_grow_if_the_date_is_set_back(env, host) -> None:
 
 
 async def test_shutdown_does_not_wait_for_a_pause(env, host, monkeypatch) -> None:
-    monkeypatch.setattr(runner, "MAX_PAUSE_SECONDS", NEVER)
+    monkeypatch.setattr(pass_timing, "MAX_PAUSE_SECONDS", NEVER)
     controller = await start_slow_controller(env, host, keys=("a", "b"), seconds=NEVER)
     async with asyncio.timeout(WAIT_TIMEOUT):
         await env.runners[0].stop()
