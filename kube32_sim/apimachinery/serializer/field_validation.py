@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from kube32_sim.apimachinery.managedfields.gotext import quote
 from kube32_sim.apimachinery.serializer import jsontext
 
 # Upstream's limit.
@@ -13,11 +14,11 @@ STRICT = "Strict"
 
 
 def format_unknown_field(path: str) -> str:
-    return f'unknown field "{path}"'
+    return f"unknown field {quote(path)}"
 
 
 def format_duplicate_field(path: str) -> str:
-    return f'duplicate field "{path}"'
+    return f"duplicate field {quote(path)}"
 
 
 def format_strict_error(errors: Sequence[str]) -> str:

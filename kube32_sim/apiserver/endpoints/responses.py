@@ -17,6 +17,7 @@ from aiohttp import hdrs, web
 
 from kube32_sim.apimachinery import paths
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.output.terminal import escape_unprintable
 from kube32_sim.apimachinery.serializer import negotiation, yamltext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.memoize import memoize_short_strings
@@ -154,10 +155,8 @@ def _truncate_warnings(warnings: Sequence[str]) -> Sequence[str]:
 
 @memoize_short_strings
 def build_warning_header(text: str) -> tuple[str, str]:
-    """Build a Warning header with an RFC 7230 quoted string, dropping unprintable characters."""
-    clean = (
-        "".join(c for c in text[:MAX_TOTAL_WARNING_LENGTH] if c.isprintable()).replace("\\", "\\\\").replace('"', '\\"')
-    )
+    """Build a Warning header with an RFC 7230 quoted string, escaping unprintable characters."""
+    clean = escape_unprintable(text[:MAX_TOTAL_WARNING_LENGTH]).replace("\\", "\\\\").replace('"', '\\"')
     return hdrs.WARNING, f'299 - "{clean}"'
 
 
