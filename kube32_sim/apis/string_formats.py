@@ -10,8 +10,8 @@ from functools import cache, partial
 from typing import Any
 
 from kube32_sim.apimachinery import quantity
-from kube32_sim.apimachinery.gotime import parse_go_duration
 from kube32_sim.apimachinery.mock_defenses.unmocked import date
+from kube32_sim.apimachinery.util.durations import parse_go_duration
 from kube32_sim.apimachinery.validation.names import PLAIN_LABEL, count_utf8_bytes
 from kube32_sim.apis.ip_validation import parse_cidr_sloppy, parse_ip_sloppy
 from kube32_sim.apis.urls import parse_url

@@ -16,8 +16,9 @@ from dataclasses import dataclass, field
 
 from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.clock.timestamps import parse_time
+from kube32_sim.apimachinery.inputs.pem import load_key_pair
+from kube32_sim.apimachinery.inputs.text import InputError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.key_pairs import load_key_pair
 from kube32_sim.options import CommandError
 
 
@@ -155,7 +156,7 @@ def _parse_status(status: object) -> Credential:
     if certificate or key:
         try:
             load_key_pair(ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), certificate.encode(), key.encode())
-        except ssl.SSLError:
+        except InputError:
             raise ValueError("status.clientCertificateData and clientKeyData must be a matching PEM pair") from None
     elif not token:
         raise ValueError("status has neither a token nor a client certificate")

@@ -27,16 +27,17 @@ from aiohttp.connector import Connection
 from aiohttp.http_exceptions import HttpProcessingError
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.inputs.pem import load_certificates, load_key_pair
+from kube32_sim.apimachinery.inputs.text import InputError
 from kube32_sim.apimachinery.serializer.negotiation import JSON
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.hosts import describe_socket_error
-from kube32_sim.apimachinery.util.key_pairs import load_key_pair
 from kube32_sim.apimachinery.util.warning_headers import parse_warning_headers
 from kube32_sim.apis.sim import GROUP
 from kube32_sim.apis.sim import VERSION as SIM_API_VERSION
 from kube32_sim.client import PATCHES, ListResult, Resource, UnreachableError, WatchEvent
 from kube32_sim.client.exec_credentials import Credential, ExecPluginError
-from kube32_sim.client.kubeconfig import Access
+from kube32_sim.client.kubeconfig import Access, KubeconfigError
 from kube32_sim.version import SIM_VERSION_SUFFIX, VERSION
 
 log = logging.getLogger(__name__)
@@ -447,7 +448,14 @@ def _parse_error(response: aiohttp.ClientResponse, content: bytes) -> ApiError:
 
 
 def _create_ssl_context(access: Access) -> ssl.SSLContext:
-    authorities = access.ca.decode() if access.ca is not None else None
+    try:
+        return _load_tls_settings(access)
+    except InputError as error:
+        raise KubeconfigError(f"cannot use the kubeconfig's certificates: {error}") from None
+
+
+def _load_tls_settings(access: Access) -> ssl.SSLContext:
+    authorities = load_certificates(access.ca).decode() if access.ca is not None else None
     context = ssl.create_default_context(cadata=authorities)
     # Strict checks, the default since Python 3.13, reject cluster CAs that kubectl accepts.
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT

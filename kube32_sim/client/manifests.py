@@ -12,20 +12,18 @@ from pathlib import Path
 from textwrap import dedent
 from typing import Any
 
+from kube32_sim.apimachinery.inputs.documents import parse_documents
+from kube32_sim.apimachinery.inputs.text import STDIN, InputError, read_text
 from kube32_sim.apimachinery.output.commands import join_words
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer.decode.diagnose import get_json_type_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.usage_errors import UsageTypeError, UsageValueError
-from kube32_sim.client.documents import parse_documents
 from kube32_sim.client.models import Model, convert_models, infer_type_meta, is_model
 from kube32_sim.options import CommandError
-from kube32_sim.options.stdin import read_stdin
 
 EXTENSIONS = (".json", ".yaml", ".yml")  # only used to filter the files in a directory
 
-_STDIN = "-"
-_STDIN_DISPLAY_NAME = "standard input"
 _KUSTOMIZATION = "Kustomization"
 
 
@@ -82,8 +80,20 @@ def read_manifests(paths: Sequence[str], default_namespace: str = "default") -> 
         paths: Files, directories (not searched recursively), or `-` for standard input.
 
     Raises:
-        ManifestError: Some input is unreadable or invalid. The message has one line per problem.
+        ManifestError: Some input is unreadable or invalid, or the paths together hold no object. The message has one
+            line per problem.
     """
+    manifests = _read_paths(paths, default_namespace)
+    if paths and not manifests:
+        raise ManifestError(f"no objects found in {', '.join(map(_get_display_name, paths))}")
+    return manifests
+
+
+def _get_display_name(path: str) -> str:
+    return "standard input" if path == STDIN else path
+
+
+def _read_paths(paths: Sequence[str], default_namespace: str = "default") -> list[Manifest]:
     reader = _ManifestReader(default_namespace)
     for path in paths:
         reader.add_path(path)
@@ -107,7 +117,7 @@ def _expand_path(path: str) -> list[str]:
     if path.startswith(("http://", "https://")):
         download = join_words(["curl", "-sSL", path])
         raise ManifestError(f"{path}: URLs are not supported; pipe the output of `{download}` to -f -")
-    if path == _STDIN or not os.path.isdir(path):
+    if path == STDIN or not os.path.isdir(path):
         return [path]
     try:
         with os.scandir(path) as entries:
@@ -135,25 +145,23 @@ class _ManifestReader:
             self.problems.append(str(error))
             return
         for file in files:
+            display_name = _get_display_name(file)
             try:
-                data = self._read_file(file)
-            except (OSError, ValueError) as error:  # a NUL in the path raises ValueError
-                display_name = _STDIN_DISPLAY_NAME if file == _STDIN else file
-                self.problems.append(f"{display_name}: {getattr(error, 'strerror', None) or error}")
+                text = self._read_file(file)
+            except InputError as error:
+                self.problems.append(f"{display_name}: {error}")
             else:
-                self.add_documents(_STDIN_DISPLAY_NAME if file == _STDIN else file, data)
+                self.add_documents(display_name, text)
 
-    def _read_file(self, file: str) -> bytes:
-        if file != _STDIN:
-            with open(file, "rb") as stream:
-                return stream.read()
-        if self.stdin_read:
-            raise ValueError("can be read only once")
-        self.stdin_read = True
-        return read_stdin()
+    def _read_file(self, file: str) -> str:
+        if file == STDIN:
+            if self.stdin_read:
+                raise InputError("can be read only once")
+            self.stdin_read = True
+        return read_text(file)
 
-    def add_documents(self, display_name: str, data: bytes) -> None:
-        for number, document in enumerate(parse_documents(data), 1):
+    def add_documents(self, display_name: str, text: str) -> None:
+        for number, document in enumerate(parse_documents(text), 1):
             source = f"{display_name}, document {number}"
             if document.error_message:
                 self.problems.append(f"{source}: {document.error_message}")
@@ -251,19 +259,36 @@ def load_objects(source: Manifests, resource_types: Iterable[ResourceType]) -> I
     `resource_types` supply the apiVersion and kind of models that leave them unset.
 
     Raises:
-        ValueError: The input is unreadable or invalid.
+        ValueError: The input is unreadable or invalid, or it has files or text but no object.
     """
+    parts = list(_iter_parts(source))
+    objects = [obj for part in parts for obj in _load_part(part, resource_types)]
+    names = ["the text" if _is_inline(part) else str(part) for part in parts if isinstance(part, str | Path)]
+    if names and not objects:
+        raise UsageValueError(f"no objects found in {', '.join(names)}")
+    yield from objects
+
+
+def _iter_parts(source: Manifests) -> Iterator[Any]:
+    """Yield the dictionaries, models, paths and texts in nested lists."""
+    if is_model(source):
+        yield source
+    elif isinstance(source, Mapping) and source.get("kind") == "List":
+        yield from _iter_parts(source.get("items") or ())
+    elif isinstance(source, Iterable) and not isinstance(source, Mapping | str | bytes):
+        for item in source:
+            yield from _iter_parts(item)
+    else:
+        yield source
+
+
+def _load_part(source: Any, resource_types: Iterable[ResourceType]) -> Iterator[JsonObject]:
     if is_model(source):
         yield from _flatten(infer_type_meta(source, resource_types) | convert_models(source))
-    elif isinstance(source, Mapping) and source.get("kind") == "List":
-        yield from load_objects(source.get("items") or (), resource_types)
     elif isinstance(source, Mapping):
         yield from _flatten(convert_models(source))
     elif isinstance(source, str | Path):
         yield from _load_text(source) if _is_inline(source) else _load_path(source)
-    elif isinstance(source, Iterable) and not isinstance(source, bytes):
-        for item in source:
-            yield from load_objects(item, resource_types)
     else:
         raise UsageTypeError(
             "a manifest must be a dictionary, a model of the official client, YAML or JSON text, or a path, "
@@ -272,7 +297,7 @@ def load_objects(source: Manifests, resource_types: Iterable[ResourceType]) -> I
 
 
 def _is_inline(source: str | Path) -> bool:
-    return isinstance(source, str) and ("\n" in source or source.lstrip().startswith("{"))
+    return isinstance(source, str) and (not source or "\n" in source or source.lstrip().startswith("{"))
 
 
 def _flatten(obj: JsonObject) -> Iterator[JsonObject]:
@@ -294,7 +319,7 @@ def _load_text(text: str | Path) -> Iterator[JsonObject]:
     # Text in source code is often indented, but YAML recognizes `---` only at the start of a line.
     # Other text is left alone, because `dedent` takes longer than fetching a parsed document from the cache.
     content = dedent(str(text)) if str(text).lstrip("\n")[:1].isspace() else str(text)
-    for number, document in enumerate(parse_documents(content.encode()), 1):
+    for number, document in enumerate(parse_documents(content), 1):
         if document.error_message:
             raise UsageValueError(f"document {number}: {document.error_message}")
         if not isinstance(document.value, dict):
@@ -306,7 +331,7 @@ def _load_path(path: str | Path) -> Iterator[JsonObject]:
     if str(path) == "-":
         raise UsageValueError("standard input is not supported; pass the manifest text or a path")
     try:
-        manifests = read_manifests([str(path)])
+        manifests = _read_paths([str(path)])
     except ManifestError as error:
         raise UsageValueError(str(error)) from None
     for manifest in manifests:

@@ -8,15 +8,15 @@ import orjson
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.inputs.documents import parse_strictly
+from kube32_sim.apimachinery.inputs.text import InputError, read_text
 from kube32_sim.apimachinery.serializer.field_validation import STRICT
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.special_files import read_with_timeout
 from kube32_sim.apimachinery.validation.names import validate_dns1123_subdomain
 from kube32_sim.apis.sim import API_VERSION, GROUP, VERSION
 from kube32_sim.apis.sim.container_behaviors import KIND, validate_spec
 from kube32_sim.apiserver.endpoints import bodies
 from kube32_sim.client import CONTAINER_BEHAVIORS, Client
-from kube32_sim.client.documents import parse_documents
 from kube32_sim.client.manifests import Manifest, ManifestError, parse_manifests
 from kube32_sim.options import OptionError
 
@@ -26,17 +26,12 @@ def read_behavior_file(path: Path | None) -> list[JsonObject]:
     if path is None:
         return []
     try:
-        documents = list(parse_documents(read_with_timeout(path)))
-        for document in documents:
-            if document.error_message:
-                raise ManifestError(document.error_message)
+        documents = parse_strictly(read_text(path, may_time_out=True))
         manifests = parse_manifests((document.value, f"document {n}") for n, document in enumerate(documents, 1))
         if not manifests:
             raise ManifestError("the file contains no objects")
         return [_decode(manifest) for manifest in manifests]
-    except OSError as error:
-        raise OptionError(f"--container-behaviors {path}: {error.strerror}") from error
-    except ManifestError as error:
+    except (InputError, ManifestError) as error:
         raise OptionError(f"--container-behaviors {path}: {error}") from error
 
 

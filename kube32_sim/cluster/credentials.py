@@ -97,7 +97,7 @@ async def load_credentials(options: ServeOptions, store: Store) -> Credentials:
     authority = None
     if context is not None and "csrsigning" in resolve_profile(options).controllers:
         authority = await ensure_ca(store, RealClock().now())
-        trust_client_ca(context, authority.certificate.decode())
+        trust_client_ca(context, authority.certificate)
     return Credentials(users_by_token=users_by_token, token=token, key=key, context=context, ca=ca, authority=authority)
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.util.special_files import read_with_timeout
+from kube32_sim.apimachinery.inputs.text import InputError, read_text
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.features.faults.resource import FaultScenarioResource
 from kube32_sim.options import OptionError, ServeOptions
@@ -17,9 +17,9 @@ def load_faults(options: ServeOptions, registry: Registry) -> FaultScenarioResou
         from kube32_sim.features.faults.scenario import decode_scenario, format_error
 
         try:
-            faults.set(decode_scenario(read_with_timeout(options.faults)))
-        except OSError as error:
-            raise OptionError(f"--faults {options.faults}: {error.strerror}") from error
+            faults.set(decode_scenario(read_text(options.faults, may_time_out=True)))
+        except InputError as error:
+            raise OptionError(f"--faults {options.faults}: {error}") from error
         except ApiError as error:
             raise OptionError(f"--faults {options.faults}: {format_error(error)}") from error
     return faults

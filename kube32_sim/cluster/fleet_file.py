@@ -6,7 +6,6 @@ import logging
 from collections.abc import Mapping
 from pathlib import Path
 
-import orjson
 from kube32_controllers.kube32.device.discovery import describe_unused_labels
 
 from kube32_sim.apimachinery import errors
@@ -18,7 +17,7 @@ from kube32_sim.apis.core.node_state import get_runs_as
 from kube32_sim.apis.core.node_validation import validate_node
 from kube32_sim.apis.sim.annotations import RUNS_AS
 from kube32_sim.apiserver.registry.field_manager import format_last_applied
-from kube32_sim.client.manifests import Manifest, ManifestError, parse_manifests
+from kube32_sim.client.manifests import Manifest, ManifestError
 from kube32_sim.features.preview.source.decoding import NODE, decode_existing, decode_strictly
 from kube32_sim.features.preview.warnings import Warnings
 from kube32_sim.features.snapshot.importer.conversion import adopt_node
@@ -44,8 +43,9 @@ def read_fleet(path: Path, node_types: Mapping[str, NodeType], firmware: Firmwar
     nodes: dict[str, JsonObject] = {}
     try:
         contents = read_snapshot([str(path)])
-        sources = map(str, contents.sources)
-        for manifest in parse_manifests(zip(map(orjson.loads, contents.lines), sources, strict=True)):
+        for warning in contents.warnings:
+            log.warning("--nodes %s", warning)
+        for manifest in contents.parse_manifests():
             if manifest.name in nodes and manifest.kind == "Node":
                 raise ManifestError(f"{manifest.display_name}: the name is already used; rename or remove one Node")
             nodes[manifest.name] = _build_node(manifest, node_types, firmware)

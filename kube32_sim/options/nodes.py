@@ -46,13 +46,14 @@ def read_board_file(path: Path | None) -> dict[str, Any]:
     """Return the tables of a `--board-file`, keyed by type name. `kubelet/node_types.py` validates their fields."""
     if path is None:
         return {}
-    # A late import saves about 6 ms for commands without a board file.
     import tomllib
 
+    from kube32_sim.apimachinery.inputs.text import InputError, read_text
+
     try:
-        tables = tomllib.loads(Path(path).expanduser().read_text(encoding="utf-8"))
-    except OSError as error:
-        raise OptionError(f"--board-file {path}: {error.strerror}") from None
+        tables = tomllib.loads(read_text(Path(path)))
+    except InputError as error:
+        raise OptionError(f"--board-file {path}: {error}") from None
     except (ValueError, RecursionError) as error:
         raise OptionError(f"--board-file {path}: not valid TOML: {error}") from None
     for name in tables:

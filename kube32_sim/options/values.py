@@ -128,20 +128,10 @@ class ConfigFile(File):
     def load(self, value: Path | ConfigDocument) -> ConfigDocument:
         if isinstance(value, ConfigDocument):
             return value
-        # A late import saves about 40 ms for commands without a configuration file.
-        from kube32_sim.apimachinery.serializer import yamltext
+        from kube32_sim.apimachinery.inputs.documents import parse_object
+        from kube32_sim.apimachinery.inputs.text import read_text
 
-        try:
-            content, repeated = yamltext.loads(value.expanduser().read_bytes())
-        except OSError as error:
-            raise ValueError(error.strerror) from None
-        except yamltext.YamlError as error:
-            raise ValueError(f"not valid YAML: {error}") from None
-        if repeated:
-            raise ValueError(f"not valid YAML: {repeated[0]}")
-        if not isinstance(content, dict):
-            raise ValueError("must contain an object")
-        return ConfigDocument(str(value), json.dumps(content))
+        return ConfigDocument(str(value), json.dumps(parse_object(read_text(value))))
 
 
 class Boolean(ValueType):

@@ -18,9 +18,10 @@ from collections import Counter, deque
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from kube32_sim.apimachinery.util.caches import ENTRY_BYTES, ContentCache
+
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.util import memoize
-from kube32_sim.apimachinery.util.content_cache import ENTRY_BYTES, ContentCache
 from kube32_sim.kestrel.ranking import Ranking
 from kube32_sim.storage.objects import DecodeCache
 

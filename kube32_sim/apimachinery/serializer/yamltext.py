@@ -13,11 +13,11 @@ import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from functools import cache
-from typing import Any, NamedTuple
+from typing import Any, Literal, NamedTuple
 
 from kube32_sim.apimachinery.serializer.field_validation import MAX_STRICT_ERRORS
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.content_cache import ContentCache
+from kube32_sim.apimachinery.util.caches import ContentCache
 from kube32_sim.apimachinery.util.floats import convert_whole_float
 from kube32_sim.apimachinery.util.integers import MAX_INT64, MAX_UINT64, MIN_INT64
 
@@ -47,7 +47,7 @@ MAX_DEPTH = 250
 # libyaml takes quadratic time in the number of `%TAG` directives, and holds the GIL meanwhile.
 _MAX_TAGS = 20
 _TAG_DIRECTIVE = re.compile(rb"(?:^|[\r\n]|\xc2\x85|\xe2\x80[\xa8\xa9])%TAG")
-UTF16_MARKS = (b"\xff\xfe", b"\xfe\xff")
+_UTF16_MARKS = (b"\xff\xfe", b"\xfe\xff")
 # Aliases may expand to this many nodes, plus ten for each node in the source.
 _MAX_ALIASED_NODES = 100_000
 # An alias shares its value, but every later encoding of the document writes the value out in full.
@@ -59,7 +59,9 @@ _PARSED = ContentCache(max_bytes=16 << 20)
 
 
 class YamlError(ValueError):
-    """The input is invalid YAML or cannot be represented as JSON."""
+    """The input is invalid YAML or cannot be represented as JSON. Like Go's, not every message names the `line`."""
+
+    line = 1
 
 
 class NotFiniteError(YamlError):
@@ -93,7 +95,7 @@ class _OpenCollection:
     key: str | None = None
     is_key_quoted: bool = False
     expects_key: bool = False
-    merges: list[Any] = field(default_factory=list)
+    merged_keys: set[str] = field(default_factory=set)  # keys that so far only `<<` has set
 
 
 @dataclass(slots=True)
@@ -110,32 +112,39 @@ class _ParserState:
     expanded_size: int = 0  # estimated bytes so far, including expanded aliases
 
 
-def loads(data: bytes, alias_budget: AliasBudget | None = None, *, limit_size: bool = True) -> tuple[Any, list[str]]:
+def loads(
+    data: bytes, alias_budget: AliasBudget | None = None, *, limit_size: bool = True, allow_rest: bool = True
+) -> tuple[Any, list[str]]:
     """Parse the first document of a YAML stream, raising `YamlError` if it is invalid or too large.
 
     Return the document's value (None if it is empty) and up to `MAX_STRICT_ERRORS` messages about duplicate keys.
-    Without `limit_size`, the document may have more than `MAX_NODES` nodes.
+    Without `limit_size`, the document may have more than `MAX_NODES` nodes. Like the API server, ignore what follows
+    the document, unless `allow_rest` is false.
     """
-    # A late import saves about 20 ms for commands that handle no YAML.
     import yaml
 
     is_cacheable = limit_size and len(data) >= _MIN_CACHED_BYTES
-    if is_cacheable and (cached := _PARSED.get(data)):
+    cache_key = data + bytes([allow_rest]) if is_cacheable else b""
+    if is_cacheable and (cached := _PARSED.get(cache_key)):
         value, duplicate_keys = marshal.loads(cached)
         return value, duplicate_keys
     state = _ParserState(alias_budget or AliasBudget(), limit_size)
     handlers = _get_event_handlers()
+    events = _parse_events(data)
     try:
-        for event in _parse_events(data):
+        for event in events:
             handler = handlers.get(event.__class__)
             if handler is not None:
                 handler(state, event)
-            elif event.__class__ is yaml.DocumentEndEvent:
+            elif event.__class__ is yaml.DocumentEndEvent and allow_rest:
                 break
     except yaml.YAMLError as error:
-        raise YamlError(f"yaml: {_format_error(error)}") from None
+        raise _convert_error(error, data) from None
+    except YamlError as error:
+        error.line = event.start_mark.line + 1
+        raise
     if is_cacheable and not state.anchors:  # Whether aliases are accepted depends on the caller's budget.
-        _PARSED.add(data, marshal.dumps((state.root, state.duplicate_keys)))
+        _PARSED.add(cache_key, marshal.dumps((state.root, state.duplicate_keys)))
     return state.root, state.duplicate_keys
 
 
@@ -145,7 +154,6 @@ def dumps(value: Any, *, sort_keys: bool = False, allow_unicode: bool = False) -
     PyYAML's own dumper does not quote strings such as `y` and `1e3`, which Go reads as other types. Lone surrogates,
     which YAML cannot encode, become backslash escapes.
     """
-    # A late import saves about 20 ms for commands that handle no YAML.
     import yaml
 
     text: str = yaml.dump(value, Dumper=_get_dumper(), sort_keys=sort_keys, allow_unicode=allow_unicode, width=1 << 30)
@@ -153,12 +161,16 @@ def dumps(value: Any, *, sort_keys: bool = False, allow_unicode: bool = False) -
     return text.removesuffix("...\n") if text.endswith("\n...\n") else text
 
 
-@cache
-def _get_dumper() -> Any:
-    # A late import saves about 20 ms for commands that handle no YAML.
+def get_yaml_class(name: Literal["SafeLoader", "SafeDumper"]) -> Any:
+    """Return libyaml's version of a PyYAML class, or the slower one in Python if PyYAML was built without libyaml."""
     import yaml
 
-    class Dumper(getattr(yaml, "CSafeDumper", yaml.SafeDumper)):  # type: ignore[misc]
+    return getattr(yaml, f"C{name}" if yaml.__with_libyaml__ else name)
+
+
+@cache
+def _get_dumper() -> Any:
+    class Dumper(get_yaml_class("SafeDumper")):  # type: ignore[misc]
         def ignore_aliases(self, data: Any) -> bool:
             return True
 
@@ -177,7 +189,6 @@ def _represent_string(dumper: Any, text: str) -> Any:
 
 @cache
 def _get_event_handlers() -> dict[type, Callable[[_ParserState, Any], None]]:
-    # A late import saves about 20 ms for commands that handle no YAML.
     import yaml
 
     return {
@@ -191,23 +202,23 @@ def _get_event_handlers() -> dict[type, Callable[[_ParserState, Any], None]]:
 
 
 def _parse_events(data: bytes) -> Iterator[Any]:
-    # A late import saves about 20 ms for commands that handle no YAML.
     import yaml
 
-    if data.startswith(UTF16_MARKS):
+    if data.startswith(_UTF16_MARKS):
         data = data.decode("utf-16", "replace").encode("utf-8", "replace")
     if data.count(b"%TAG") > _MAX_TAGS and any(
         count == _MAX_TAGS for count, _ in enumerate(_TAG_DIRECTIVE.finditer(data))
     ):
         raise YamlError(f"yaml: document contains more than {_MAX_TAGS} %TAG directives")
-    loader = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
-    return yaml.parse(data, Loader=loader)
+    return yaml.parse(data, Loader=get_yaml_class("SafeLoader"))
 
 
-def _format_error(error: Exception) -> str:
+def _convert_error(error: Exception, data: bytes) -> YamlError:
     mark = getattr(error, "problem_mark", None)
     problem = getattr(error, "problem", None) or str(error).splitlines()[0]
-    return f"line {mark.line + 1}: {problem}" if mark is not None else problem
+    converted = YamlError(f"yaml: line {mark.line + 1}: {problem}" if mark else f"yaml: {problem}")
+    converted.line = 1 + (mark.line if mark else data.count(b"\n", 0, getattr(error, "position", 0)))
+    return converted
 
 
 def _count_node(state: _ParserState) -> None:
@@ -270,10 +281,6 @@ def _open_collection(state: _ParserState, value: Any, event: Any) -> None:
 
 def _close_collection(state: _ParserState, event: Any) -> None:
     collection = state.stack.pop()
-    for source in reversed(collection.merges):
-        for mapping in _iter_merge_sources(source):
-            for name, item in mapping.items():
-                collection.value.setdefault(name, item)
     if collection.anchor:
         state.anchors[collection.anchor] = _Anchor(
             collection.value,
@@ -284,12 +291,12 @@ def _close_collection(state: _ParserState, event: Any) -> None:
 
 
 def _iter_merge_sources(source: Any) -> Iterator[JsonObject]:
-    """Yield the maps that a `<<` key merges, highest precedence first."""
+    """Yield the maps that a `<<` key merges, lowest precedence first."""
     stack = [source]
     while stack:
         item = stack.pop()
         if isinstance(item, list):
-            stack.extend(reversed(item))
+            stack.extend(item)
         elif isinstance(item, dict):
             yield item
         else:
@@ -315,9 +322,14 @@ def _add_to_parent(state: _ParserState, value: Any, event: Any) -> None:
 def _set_mapping_value(state: _ParserState, parent: _OpenCollection, value: Any, event: Any) -> None:
     name = parent.key or ""
     if name == "<<" and not parent.is_key_quoted:
-        parent.merges.append(value)
+        # Unlike in the YAML specification, Go lets a merge overwrite the keys above it.
+        for mapping in _iter_merge_sources(value):
+            parent.merged_keys.update(key for key in mapping if key not in parent.value)
+            parent.value.update(mapping)
         return
-    if name in parent.value and len(state.duplicate_keys) < MAX_STRICT_ERRORS:
+    if name in parent.merged_keys:
+        parent.merged_keys.remove(name)
+    elif name in parent.value and len(state.duplicate_keys) < MAX_STRICT_ERRORS:
         state.duplicate_keys.append(f'line {event.start_mark.line + 1}: key "{name}" already set in map')
     parent.value[name] = value
 

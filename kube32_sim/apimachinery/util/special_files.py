@@ -12,6 +12,7 @@ import re
 import select
 import stat
 import sys
+from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 from typing import BinaryIO
@@ -69,20 +70,18 @@ def open_for_writing(path: Path) -> BinaryIO:
     return os.fdopen(fd, "wb")
 
 
-def read_with_timeout(path: Path) -> bytes:
-    """Read a file or pipe to the end. Raise OSError on failure or if no data arrives for `TIMEOUT_SECONDS`."""
-    if sys.platform == "win32":
-        return path.read_bytes()
+def read_chunks_with_timeout(path: str) -> Iterator[bytes]:
+    """Yield the content of a file or pipe. Raise OSError on failure or if no data arrives for `TIMEOUT_SECONDS`."""
+    assert sys.platform != "win32"
     fd = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_NOCTTY)
     try:
         poller = select.poll()
         poller.register(fd, select.POLLIN)
-        parts: list[bytes] = []
         while poller.poll(TIMEOUT_SECONDS * 1000):
             with suppress(BlockingIOError):
                 if not (part := os.read(fd, _CHUNK_SIZE)):
-                    return b"".join(parts)
-                parts.append(part)
+                    return
+                yield part
     finally:
         os.close(fd)
-    raise OSError(errno.ETIMEDOUT, f"no data received for {TIMEOUT_SECONDS:.0f}s: check the pipe's writer", str(path))
+    raise OSError(errno.ETIMEDOUT, f"no data received for {TIMEOUT_SECONDS:.0f}s: check the pipe's writer", path)

@@ -12,7 +12,7 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.clock.time_zones import is_known_time_zone
-from kube32_sim.apimachinery.gotime import parse_go_duration
+from kube32_sim.apimachinery.util.durations import parse_go_duration
 from kube32_sim.apimachinery.util.integers import MAX_INT64, parse_clamped
 
 _MONTHS = {

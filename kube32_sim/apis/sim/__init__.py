@@ -14,8 +14,9 @@ from kube32_sim.apis.sim import (
 )
 from kube32_sim.apis.sim.schema_helpers import API_VERSION, GROUP, PREFIX, VERSION, register_definitions
 
-__all__ = ["API_VERSION", "GROUP", "PREFIX", "VERSION"]
+__all__ = ["API_VERSION", "FAULT_SCENARIO_NAME", "GROUP", "PREFIX", "VERSION"]
 
+FAULT_SCENARIO_NAME = "cluster"  # A cluster has at most one FaultScenario.
 _TYPES = (blobs, clocks, explanations, faults, node_forecasts, previews, snapshots)
 
 

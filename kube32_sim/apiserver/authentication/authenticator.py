@@ -13,9 +13,9 @@ from pathlib import Path
 from aiohttp import hdrs, web
 
 from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.inputs.text import BYTE_ORDER_MARK, InputError, read_text
 from kube32_sim.apimachinery.output.terminal import escape_unprintable
 from kube32_sim.apimachinery.users import ADMIN, ANONYMOUS, User
-from kube32_sim.apimachinery.util.special_files import read_with_timeout
 from kube32_sim.apiserver.authentication.client_certificates import X509Authenticator
 from kube32_sim.apiserver.endpoints import websockets
 from kube32_sim.apiserver.filters.origins import OriginFilter
@@ -28,6 +28,10 @@ from kube32_sim.options import OptionError, ServeOptions
 
 _VALID_QUOTING = re.compile(r'(?>(?: *+(?:"(?>(?:[^"]|"")*)"|[^",]*+)(?:,|$))*)')
 """Matches lines whose quotes enclose whole fields. Python's csv module would accept stray quotes."""
+_HEADER_ROW = re.compile(
+    r"([a-z]+[ _])?tokens?,((user|login)[ _-]?(name)?s?|name),(user[ _-]?)?u?ids?(,|$)", re.IGNORECASE
+)
+_LINE_BREAK = re.compile(rf"\r?\n{BYTE_ORDER_MARK}?")  # Each of several joined files may have a byte order mark.
 _CONTROL_CATEGORIES = ("Cc", "Zl", "Zp")  # Unicode control characters and line separators
 
 
@@ -37,13 +41,15 @@ class MalformedLineError(ValueError):
 
 def parse_records(text: str) -> Iterator[tuple[int, list[str]]]:
     """Yield (line number, CSV fields) for each line, skipping blanks and `#` comments. May raise MalformedLineError."""
-    for number, line in enumerate(text.replace("\r\n", "\n").split("\n"), 1):
+    for number, line in enumerate(_LINE_BREAK.split(text), 1):
         if not line.strip() or line.lstrip().startswith("#"):
             continue
         try:
-            yield number, _split_fields(line)
+            fields = _split_fields(line)
         except (csv.Error, ValueError) as error:
             raise MalformedLineError(f"line {number}: {error}") from None
+        if any(map(str.strip, fields)):  # A spreadsheet saves a blank row as `,,,`.
+            yield number, fields
 
 
 def _split_fields(line: str) -> list[str]:
@@ -74,14 +80,14 @@ def read_tokens(path: Path) -> dict[bytes, User]:
     Return the users by token. Raise TokenFileError if the file is unreadable, malformed or has no tokens.
     """
     try:
-        text = read_with_timeout(path).decode("utf-8-sig")
-    except OSError as error:
-        raise TokenFileError(f"--token-file {path}: {error.strerror}") from error
-    except UnicodeDecodeError as error:
-        raise TokenFileError(f"--token-file {path}: not valid UTF-8") from error
+        text = read_text(path, may_time_out=True)
+    except InputError as error:
+        raise TokenFileError(f"--token-file {path}: {error}") from error
     tokens: dict[bytes, User] = {}
     try:
         for number, record in parse_records(text):
+            if _is_header(record):  # Upstream would let anyone log in with the token `token`.
+                continue
             token, user = _parse_record(record, number)
             if token in tokens:  # as in upstream, the last entry wins
                 log.warning("--token-file %s, line %d: duplicates the token of %s", path, number, tokens[token].name)
@@ -112,6 +118,11 @@ def select_kubeconfig_token(tokens: Mapping[bytes, User], options: ServeOptions)
             options.token_file, escape_unprintable(user.name), options.authorization_mode,
         )  # fmt: skip
     return token
+
+
+def _is_header(record: Sequence[str]) -> bool:
+    """Return whether a row holds the titles of the columns, such as `token,user,uid` or `Bearer Token,Name,ID`."""
+    return _HEADER_ROW.match(",".join(map(str.strip, record))) is not None
 
 
 def _parse_record(record: Sequence[str], number: int) -> tuple[bytes, User]:

@@ -12,6 +12,8 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery.clock.real import RealClock
+from kube32_sim.apimachinery.inputs.pem import trust_certificates
+from kube32_sim.apimachinery.inputs.text import InputError, read_bytes
 from kube32_sim.apimachinery.users import User
 from kube32_sim.options import OptionError
 
@@ -29,22 +31,15 @@ def configure_tls(context: ssl.SSLContext, ca_file: Path | None) -> None:
 
 def _request_client_certificates(context: ssl.SSLContext, ca_file: Path) -> None:
     """Trust client certificates signed by the CAs in `ca_file`. Raise OptionError if the file is unusable."""
-    option = f"--client-ca-file {ca_file}"
     try:
-        text = ca_file.read_bytes()
-    except OSError as error:
-        raise OptionError(f"{option}: {error.strerror}") from error
-    if b"CERTIFICATE-----" not in text:
-        raise OptionError(f"{option}: the file contains no PEM certificate")
-    try:
-        trust_client_ca(context, text.decode("utf-8", "replace"))
-    except (ssl.SSLError, ValueError) as error:
-        raise OptionError(f"{option}: the file contains an invalid certificate") from error
+        trust_client_ca(context, read_bytes(ca_file))
+    except InputError as error:
+        raise OptionError(f"--client-ca-file {ca_file}: {error}") from error
 
 
-def trust_client_ca(context: ssl.SSLContext, pem: str) -> None:
+def trust_client_ca(context: ssl.SSLContext, pem: bytes) -> None:
     """Request client certificates, and accept those that a CA in `pem` has signed."""
-    context.load_verify_locations(cadata=pem)
+    trust_certificates(context, pem)
     context.verify_mode = ssl.CERT_OPTIONAL
 
 

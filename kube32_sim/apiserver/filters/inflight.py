@@ -15,8 +15,8 @@ from functools import partial
 from aiohttp import web
 
 from kube32_sim.apimachinery import errors
-from kube32_sim.apimachinery.gotime import parse_go_duration
 from kube32_sim.apimachinery.paths import Endpoint, Query, RequestTarget
+from kube32_sim.apimachinery.util.durations import parse_go_duration
 from kube32_sim.apimachinery.util.throttle import WriteThrottle
 from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext, read_body
 from kube32_sim.apiserver.endpoints.verbs import READ_VERBS

@@ -59,7 +59,7 @@ from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.schema import OBJECT_META
 from kube32_sim.apimachinery.serializer.decode import decode_value
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.content_cache import ContentCache
+from kube32_sim.apimachinery.util.caches import ContentCache
 from kube32_sim.apis import conversion
 from kube32_sim.apis.autoscaling.scale import get_replicas_path
 

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import ssl
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from kube32_sim.apimachinery.util.key_pairs import load_key_pair
+from kube32_sim.apimachinery.inputs.pem import load_certificates, load_key_pair, load_private_key
+from kube32_sim.apimachinery.inputs.text import InputError, read_bytes
 from kube32_sim.apiserver.server.exposure import warn_if_world_readable
 from kube32_sim.options import OptionError
 
@@ -17,32 +18,22 @@ if TYPE_CHECKING:
 
 def load_context_from_files(cert: Path, key: Path) -> tuple[ssl.SSLContext, bytes]:
     """Return a server context and the PEM chain for the kubeconfig, or raise OptionError for unusable files."""
-    chain = _read_pem("--tls-cert", cert, b"CERTIFICATE-----", "certificate")
-    _read_pem("--tls-key", key, b"PRIVATE KEY-----", "private key")
+    chain = _read_pem("--tls-cert", cert, load_certificates)
+    private_key = _read_pem("--tls-key", key, load_private_key)
     warn_if_world_readable("--tls-key", key)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-
-    def reject_password() -> str:
-        raise OptionError(f"--tls-key {key}: encrypted keys are not supported")
-
     try:
-        context.load_cert_chain(cert, key, reject_password)
-    except ssl.SSLError as error:
-        mismatch = error.reason == "KEY_VALUES_MISMATCH"
-        reason = "the key does not match the certificate" if mismatch else "the certificate or key is malformed"
-        raise OptionError(f"--tls-cert {cert}, --tls-key {key}: {reason}") from error
+        load_key_pair(context, chain, private_key)
+    except InputError as error:
+        raise OptionError(f"--tls-cert {cert}, --tls-key {key}: {error}") from error
     return context, chain
 
 
-def _read_pem(option: str, path: Path, marker: bytes, description: str) -> bytes:
-    """Read a PEM file, raising OptionError if it is unreadable or does not contain `marker`."""
+def _read_pem(option: str, path: Path, load: Callable[[bytes], bytes]) -> bytes:
     try:
-        content = path.read_bytes()
-    except OSError as error:
-        raise OptionError(f"{option} {path}: {error.strerror}") from error
-    if marker not in content:
-        raise OptionError(f"{option} {path}: no PEM-encoded {description} found")
-    return content
+        return load(read_bytes(path))
+    except InputError as error:
+        raise OptionError(f"{option} {path}: {error}") from error
 
 
 def create_self_signed_context(

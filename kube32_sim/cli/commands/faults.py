@@ -4,16 +4,15 @@ from __future__ import annotations
 
 import argparse
 from collections.abc import Callable, Coroutine
-from pathlib import Path
 
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.apimachinery.errors import ApiError, invalid
+from kube32_sim.apimachinery.inputs.text import InputError, read_text
 from kube32_sim.apimachinery.meta import get_annotations, get_name
 from kube32_sim.apimachinery.output.terminal import format_table, pluralize, print_stderr, suggest
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.special_files import read_with_timeout
 from kube32_sim.apis.core.node_state import CONTROL_PLANE_LABEL
-from kube32_sim.apis.sim import API_VERSION, GROUP
+from kube32_sim.apis.sim import API_VERSION, FAULT_SCENARIO_NAME, GROUP
 from kube32_sim.apis.sim.annotations import FAULT, get_fault_period, parse_fault, parse_pod_fault
 from kube32_sim.cli.commands.output import format_document, write_stdout
 from kube32_sim.cli.commands.requests import call_server
@@ -27,9 +26,8 @@ from kube32_sim.fault_kinds import (
 )
 from kube32_sim.features.faults.inject import FaultError, inject_node_fault, inject_pod_fault, select_nodes
 from kube32_sim.options import CommandError, OptionError
-from kube32_sim.options.stdin import read_stdin
 
-NAME = "cluster"
+NAME = FAULT_SCENARIO_NAME
 NONE = "none"
 NO_FAULTS_MESSAGE = "no API faults are set\n"
 _OUTAGES = (*SILENCING_FAULT_KINDS, "brownout", "shutdown")
@@ -136,16 +134,15 @@ def _load_scenario(file: str) -> JsonObject:
     from kube32_sim.features.faults.scenario import decode_scenario, format_error, parse_spec
 
     try:
-        data = read_stdin() if file == "-" else read_with_timeout(Path(file).expanduser())
-        obj = decode_scenario(data)
-        field_errors = parse_spec(obj.get("spec") or {})[1]
+        obj = decode_scenario(read_text(file, may_time_out=True))
+        metadata = {"name": NAME} | (obj.get("metadata") or {})
+        field_errors = parse_spec(obj.get("spec") or {}, name=metadata["name"])[1]
         if field_errors:
-            raise invalid(GROUP, "FaultScenario", NAME, field_errors)
-    except OSError as error:
-        raise OptionError(f"argument FILE: {file}: {error.strerror}") from error
+            raise invalid(GROUP, "FaultScenario", metadata["name"], field_errors)
+    except InputError as error:
+        raise OptionError(f"argument FILE: {file}: {error}") from error
     except ApiError as error:
         raise OptionError(f"argument FILE: {file}: {format_error(error)}") from error
-    metadata = {"name": NAME} | (obj.get("metadata") or {})
     return {"apiVersion": API_VERSION, "kind": "FaultScenario", "metadata": metadata, "spec": obj["spec"]}
 
 

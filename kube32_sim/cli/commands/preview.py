@@ -8,16 +8,15 @@ import json
 import sys
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
-from pathlib import Path
 from typing import Any
 
+from kube32_sim.apimachinery.inputs.text import InputError, read_text
 from kube32_sim.apimachinery.output.terminal import print_stderr
 from kube32_sim.apimachinery.serializer import yamltext
 from kube32_sim.cli.commands.output import write_stdout
 from kube32_sim.cli.progress import show_progress_bar
 from kube32_sim.features.preview.results import PreviewError
 from kube32_sim.options import OptionError
-from kube32_sim.options.stdin import read_stdin
 
 MAX_INT_DIGITS = 100_000  # in an operations file; parsing an integer takes quadratic time
 ALLOCATIONS_PER_COLLECTION = 50_000
@@ -154,12 +153,9 @@ def read_operations(path: str) -> list[Any]:
     """Read a JSON list from a file, or from standard input if `path` is `-`."""
     sys.set_int_max_str_digits(MAX_INT_DIGITS)
     try:
-        data = read_stdin() if path == "-" else Path(path).read_bytes()
-        operations = json.loads(data.decode())
-    except OSError as error:
-        raise PreviewError(f"cannot read {path}: {error.strerror}") from None
-    except UnicodeDecodeError:
-        raise PreviewError(f"{path} is not valid UTF-8") from None
+        operations = json.loads(read_text(path))
+    except InputError as error:
+        raise PreviewError(f"cannot read {path}: {error}") from None
     except RecursionError:
         raise PreviewError(f"{path} is nested too deeply") from None
     except json.JSONDecodeError as error:

@@ -22,13 +22,13 @@ from kube32_sim.apimachinery.output.terminal import pluralize
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.ids import IdGenerator
-from kube32_sim.apis.sim import API_VERSION, GROUP
+from kube32_sim.apis.sim import API_VERSION, FAULT_SCENARIO_NAME, GROUP
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 
 if TYPE_CHECKING:
     from kube32_sim.features.faults.scenario import FaultEffect, RequestAttributes, Rule, Scenario, WatchFault
 
-NAME = "cluster"
+NAME = FAULT_SCENARIO_NAME
 PLURAL = "faultscenarios"
 KIND = "FaultScenario"
 MAX_TRANSCRIPT_ENTRIES = 1000
@@ -340,13 +340,10 @@ class FaultScenarioResource:
         from kube32_sim.features.faults.reachability import check_rule
         from kube32_sim.features.faults.scenario import parse_spec
 
-        scenario, field_errors = parse_spec(spec)
+        scenario, field_errors = parse_spec(spec, name=name)
         if not field_errors:
             for index, rule in enumerate(scenario.rules):
                 field_errors += check_rule(f"spec.rules[{index}]", rule, self._table)
-        if name != NAME:
-            reason = f"must be {NAME}: only one scenario can exist"
-            field_errors.insert(0, errors.invalid_value("metadata.name", name, reason))
         if field_errors:
             raise errors.invalid(GROUP, KIND, name, field_errors)
         return scenario

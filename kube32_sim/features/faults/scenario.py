@@ -4,17 +4,18 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
 from typing import Any, Literal, NamedTuple, get_args
+
+import orjson
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.errors import ApiError, FieldError
 from kube32_sim.apimachinery.serializer.field_validation import STRICT
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import parse_duration
-from kube32_sim.apis.sim import GROUP, VERSION
+from kube32_sim.apis.sim import FAULT_SCENARIO_NAME, GROUP, VERSION
 
 WRITE_VERBS = ("create", "update", "patch", "delete", "deletecollection")
 Verb = Literal["get", "list", "watch", "create", "update", "patch", "delete", "deletecollection"]
@@ -497,39 +498,30 @@ _MATCH_FIELDS = {
 """The `RequestAttributes` field for each key of a rule's `match`."""
 
 
-def decode_scenario(data: bytes) -> JsonObject:
-    """Decode a FaultScenario from YAML or JSON. Raise ApiError for malformed input or unknown fields."""
+def decode_scenario(text: str) -> JsonObject:
+    """Decode a FaultScenario from YAML or JSON. Raise InputError if it is malformed, or ApiError for a bad field."""
     # This loads the API server, which most actions of `kube32-sim faults` do not need.
+    from kube32_sim.apimachinery.inputs.documents import parse_object
     from kube32_sim.apiserver.endpoints import bodies
 
     resource_type = bodies.build_body_type(GROUP, VERSION, "FaultScenario")
-    media = _detect_format(data)
+    data = orjson.dumps(parse_object(text))
     # The output of `faults show` can be applied again. Its `nodeFaults` are ignored, like its status.
-    return bodies.decode_body(data, media, resource_type, STRICT, ignored_fields=("nodeFaults",))[0]
-
-
-def _detect_format(data: bytes) -> Literal["json", "yaml"]:
-    """Return the format that parses a document, or else the one that it resembles, whose error is more useful."""
-    # This loads the YAML parser, which most actions of `kube32-sim faults` do not need.
-    from kube32_sim.apimachinery.serializer import jsontext, yamltext
-
-    with suppress(jsontext.JsonError):
-        jsontext.loads(data)
-        return "json"
-    with suppress(yamltext.YamlError, jsontext.JsonError):
-        yamltext.loads(data)
-        return "yaml"
-    return "json" if data.lstrip().startswith(b"{") else "yaml"
+    return bodies.decode_body(data, "json", resource_type, STRICT, ignored_fields=("nodeFaults",))[0]
 
 
 def format_error(error: ApiError) -> str:
     """Format the field errors of a rejected scenario without the object's kind and name."""
     causes = (error.details or {}).get("causes") or ()
     messages = [f"{cause['field']}: {cause['message']}" for cause in causes if cause.get("field")]
-    return "; ".join(messages) or error.message.replace("\n", " ")  # A syntax error quotes lines of the file.
+    return "; ".join(messages) or error.message
 
 
-def parse_spec(spec: JsonObject) -> tuple[Scenario, list[FieldError]]:
+def parse_spec(spec: JsonObject, *, name: str = FAULT_SCENARIO_NAME) -> tuple[Scenario, list[FieldError]]:
     """Parse a decoded spec, and return the scenario and any field errors that make it invalid."""
     parser = _ScenarioParser()
+    if name != FAULT_SCENARIO_NAME:
+        parser.errors.append(
+            errors.invalid_value("metadata.name", name, f"must be {FAULT_SCENARIO_NAME}: only one scenario can exist")
+        )
     return parser.parse_scenario(spec), parser.errors

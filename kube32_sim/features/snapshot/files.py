@@ -1,4 +1,4 @@
-"""Read and write snapshot files, optionally gzip-compressed. `-` means stdin or stdout."""
+"""Write snapshot files, optionally gzip-compressed. `-` means stdout."""
 
 from __future__ import annotations
 
@@ -10,7 +10,6 @@ import zlib
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
-from io import BytesIO
 from pathlib import Path
 from typing import IO, BinaryIO, Protocol
 
@@ -19,23 +18,14 @@ import orjson
 from kube32_sim.apimachinery.serializer import yamltext
 from kube32_sim.apimachinery.util.atomic_files import ForeignFileError, open_atomically
 from kube32_sim.apimachinery.util.special_files import describe_special_file, open_for_writing
+from kube32_sim.features.snapshot.content import GZIP_MAGIC, HEADER_BYTES, is_snapshot
 from kube32_sim.options import CommandError
-from kube32_sim.options.stdin import read_stdin
 
 STDIO = "-"
 YAML_DOCUMENT_END = b"..."  # Every document ends with this line, so that one that was cut off can be recognized.
-_GZIP_MAGIC = b"\x1f\x8b"
 _SQLITE_MAGIC = b"SQLite format 3\0"
-# Every snapshot starts with its header, as JSON or as YAML.
-_HEADER = re.compile(rb'[-{"\s]*apiVersion[":\s]+sim\.kube32\.io/\w+[",\s]+kind[":\s]+Snapshot\b')
-_HEADER_BYTES = 200
 _YAML_SUFFIXES = (".yaml", ".yml")
 _COMPRESS_LEVEL = 1  # higher levels are slower and save little space
-# A file may decompress to the base size plus this many times its own size, up to the maximum. Snapshots compress by a
-# factor of 10 to 50, and a decompression bomb by 1,000.
-_BASE_DECOMPRESSED_BYTES = 64 << 20
-_MAX_COMPRESSION_RATIO = 100
-_MAX_DECOMPRESSED_BYTES = 1 << 30
 
 
 class ByteSink(Protocol):
@@ -92,12 +82,12 @@ def open_writer(file: str) -> Iterator[ObjectWriter]:
 
 
 def _check_snapshot(stream: BinaryIO) -> str | None:
-    start = stream.read(_HEADER_BYTES)
-    if start.startswith(_GZIP_MAGIC):
+    start = stream.read(HEADER_BYTES)
+    if start.startswith(GZIP_MAGIC):
         stream.seek(0)
         with suppress(OSError, EOFError, zlib.error), gzip.GzipFile(fileobj=stream) as decompressed:
-            start = decompressed.read1(_HEADER_BYTES)
-    return None if _HEADER.match(start) else "is not a snapshot"
+            start = decompressed.read1(HEADER_BYTES)
+    return None if is_snapshot(start) else "is not a snapshot"
 
 
 def _refuse_database(path: Path) -> None:
@@ -131,30 +121,3 @@ def _compress_if_needed(stream: BinaryIO, *, compress: bool) -> Iterator[IO[byte
         return
     with gzip.GzipFile(fileobj=stream, mode="wb", compresslevel=_COMPRESS_LEVEL, mtime=0) as compressed:
         yield compressed
-
-
-def read_file(file: str) -> bytes:
-    """Return the contents of a file, decompressed if necessary. Raises CommandError on failure."""
-    display_name = "stdin" if file == STDIO else file
-    try:
-        data = read_stdin() if file == STDIO else Path(file).expanduser().read_bytes()
-    except (OSError, ValueError) as error:  # ValueError: the path contains NUL.
-        raise CommandError(f"{display_name}: {getattr(error, 'strerror', None) or error}") from None
-    return _decompress(data, display_name) if data.startswith(_GZIP_MAGIC) else data
-
-
-def _decompress(data: bytes, display_name: str) -> bytes:
-    limit = min(_BASE_DECOMPRESSED_BYTES + _MAX_COMPRESSION_RATIO * len(data), _MAX_DECOMPRESSED_BYTES)
-    output = BytesIO()
-    try:
-        with gzip.GzipFile(fileobj=BytesIO(data)) as stream:
-            while chunk := stream.read(1 << 20):
-                output.write(chunk)
-                if output.tell() > limit:
-                    raise CommandError(
-                        f"{display_name}: the gzip data is too large: it decompresses to more than the limit of "
-                        f"{limit >> 20} MiB; if you trust the file, decompress it with gunzip first"
-                    )
-    except (OSError, EOFError, zlib.error) as error:
-        raise CommandError(f"{display_name}: the gzip data is corrupt: {error}") from None
-    return output.getvalue()

@@ -14,11 +14,13 @@ from typing import Any, NamedTuple
 import orjson
 
 from kube32_sim.apimachinery.group_resources import CRD_KIND
+from kube32_sim.apimachinery.inputs.documents import parse_documents
+from kube32_sim.apimachinery.inputs.text import InputError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import sim
-from kube32_sim.client.documents import parse_documents
-from kube32_sim.client.manifests import is_list
-from kube32_sim.features.snapshot.files import STDIO, YAML_DOCUMENT_END, read_file
+from kube32_sim.client.manifests import Manifest, ManifestError, is_list, parse_manifests
+from kube32_sim.features.snapshot.content import read_content
+from kube32_sim.features.snapshot.files import STDIO, YAML_DOCUMENT_END
 from kube32_sim.options import BASELINE, DEFAULT_PROFILE, CommandError
 from kube32_sim.storage.gc_pause import pause_gc
 
@@ -31,8 +33,6 @@ _TIMESTAMP_PATTERN = re.compile(
 _COUNT_PATTERN = re.compile(rb"\W*apiVersion\W+sim\.kube32\.io/\w+\W+kind\W+Snapshot\W+spec\W+objects\W+(\d{1,12})")
 """The start of a header as `snapshot save` writes it, in JSON or YAML, up to the number of objects."""
 _SIM_PROVIDER_ID = b'"providerID":"kube32-sim://'
-_YAML_MARKERS = (b"---", b"...", b"#")
-"""Line prefixes that cannot occur in JSON."""
 MAX_ERRORS = 20
 
 
@@ -67,6 +67,10 @@ class SnapshotContents:
     losses: list[str] = field(default_factory=list)
     left_out: list[str] = field(default_factory=list)
 
+    def parse_manifests(self) -> list[Manifest]:
+        """Parse the lines. Raise ManifestError if one is invalid."""
+        return parse_manifests(map(_parse_line, self.lines, map(str, self.sources)))
+
     @property
     def is_complete(self) -> bool:
         """Whether the objects are known to be all that the cluster had. Older files have no count to prove that."""
@@ -91,6 +95,13 @@ class SnapshotContents:
             return declared
         latest = max((time for line in self.lines for time in _TIMESTAMP_PATTERN.findall(line)), default=b"")
         return f"{latest.decode()}Z" if latest else ""
+
+
+def _parse_line(line: bytes, source: str) -> tuple[Any, str]:
+    try:
+        return orjson.loads(line), source
+    except orjson.JSONDecodeError as error:
+        raise ManifestError(f"{source}: invalid JSON: {error.msg}") from None
 
 
 def _get_profile(header: JsonObject) -> str:
@@ -137,12 +148,12 @@ class _SnapshotParser:
         self._left_out: list[str] = []
 
     def add_file(self, file: str) -> None:
-        try:
-            data = read_file(file)
-        except CommandError as error:
-            self.problems.append(str(error))
-            return
         display_name = "stdin" if file == STDIO else file
+        try:
+            data = read_content(file)
+        except InputError as error:
+            self.problems.append(f"{display_name}: {error}")
+            return
         earlier_headers = len(self._headers)
         earlier_objects = self._count_objects()
         lines = _split_json_lines(data)
@@ -218,7 +229,7 @@ class _SnapshotParser:
 
     def _parse_documents(self, data: bytes, display_name: str) -> None:
         number = 0
-        for number, document in enumerate(parse_documents(data, limit_size=False), 1):
+        for number, document in enumerate(parse_documents(data.decode(), limit_size=False), 1):
             source = SourceLocation(display_name, document=number)
             self._warnings += [f"{source}: {text}" for text in document.warnings]
             if document.error_message:
@@ -262,12 +273,6 @@ class _SnapshotParser:
             self._add_value(typed, SourceLocation(source.file, source.line, source.document, number))
 
     def _add_line(self, line: bytes, kind: str, source: SourceLocation) -> None:
-        if not line.isascii():
-            try:
-                line.decode()
-            except UnicodeDecodeError as error:
-                self.problems.append(f"{source}: invalid UTF-8: {error.reason}")
-                return
         (self._crds if kind == CRD_KIND else self._objects).append((line, source))
 
 
@@ -297,20 +302,10 @@ def _drop_unfinished_document(data: bytes) -> bytes:
 
 
 def _split_json_lines(data: bytes) -> list[bytes] | None:
-    """Split data in JSON lines format. Return None for YAML or multi-line JSON."""
-    first = next((line.strip() for line in BytesIO(data) if not line.isspace()), b"")
-    if not _is_json_line(first):
+    """Split data that has one JSON object on each line, whose lines need no parsing. Return None for any other."""
+    try:
+        orjson.loads(BytesIO(data).readline())
+    except orjson.JSONDecodeError:
         return None
     lines = data.split(b"\n")
-    return None if any(line.startswith(_YAML_MARKERS) for line in lines) else lines
-
-
-def _is_json_line(first: bytes) -> bool:
-    """Return whether a file's first line indicates the JSON lines format."""
-    if not first.startswith(b"{") or not first.rstrip().endswith(b"}"):
-        return _TYPE_META_PATTERN.match(first) is not None
-    try:
-        orjson.loads(first)
-    except orjson.JSONDecodeError:
-        return _TYPE_META_PATTERN.match(first) is not None
-    return True
+    return lines if all(line.startswith(b"{") or not line.strip() for line in lines) else None

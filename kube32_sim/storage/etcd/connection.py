@@ -6,7 +6,7 @@ Requests go to one member until it fails. A `StoreUnavailableError` states wheth
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -15,6 +15,8 @@ from aetcd import rpc
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.clock.real import RealClock
+from kube32_sim.apimachinery.inputs.pem import load_certificates, load_private_key
+from kube32_sim.apimachinery.inputs.text import InputError, read_bytes
 from kube32_sim.apimachinery.util.hosts import format_url_host
 from kube32_sim.storage.etcd.requests import CHANNEL_OPTIONS, Message
 from kube32_sim.storage.interface import StoreError, StoreUnavailableError
@@ -182,14 +184,14 @@ def _was_never_sent(error: rpc.AioRpcError) -> bool:
 
 def _load_credentials(tls: TlsConfig) -> Any:
     return grpc.ssl_channel_credentials(
-        _read_tls_file("--etcd-cafile", tls.ca_file),
-        _read_tls_file("--etcd-keyfile", tls.key_file),
-        _read_tls_file("--etcd-certfile", tls.cert_file),
+        _read_tls_file("--etcd-cafile", tls.ca_file, load_certificates),
+        _read_tls_file("--etcd-keyfile", tls.key_file, load_private_key),
+        _read_tls_file("--etcd-certfile", tls.cert_file, load_certificates),
     )
 
 
-def _read_tls_file(option: str, path: Path | None) -> bytes | None:
+def _read_tls_file(option: str, path: Path | None, load: Callable[[bytes], bytes]) -> bytes | None:
     try:
-        return None if path is None else path.expanduser().read_bytes()
-    except OSError as error:
-        raise StoreError(f"{option} {path}: {error.strerror}") from None
+        return None if path is None else load(read_bytes(path))
+    except InputError as error:
+        raise StoreError(f"{option} {path}: {error}") from None

@@ -186,10 +186,12 @@ def _scan_urls(path: str, version: object) -> list[str]:
     """Parse a kubeconfig. `version` only serves as a key of the cache."""
     import yaml  # A pytest run without a cluster need not load this.
 
+    from kube32_sim.apimachinery.serializer.yamltext import get_yaml_class
+
     urls = []
     # Invalid YAML and every unexpected shape only end the search, and one bad entry does not hide the others.
     with FileIO(path) as file, suppress(Exception):
-        for entry in next(yaml.load_all(file, getattr(yaml, "CSafeLoader", yaml.SafeLoader)))["clusters"]:
+        for entry in next(yaml.load_all(file, get_yaml_class("SafeLoader")))["clusters"]:
             with suppress(Exception):
                 urls += [entry["cluster"].get("server"), entry["cluster"].get("proxy-url")]
     return [url for url in urls if isinstance(url, str)]

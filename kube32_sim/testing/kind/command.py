@@ -22,6 +22,7 @@ FLAGS_BY_COMMAND = {
     "load image-archive": ("--name", "--nodes"),
     "version": (),
 }
+_MAX_CONFIG_BYTES = 16 << 20
 _SHORT_FLAGS = {"--name": ["-n"], "--all-clusters": ["-A"]}
 _SWITCHES = ("--retain", "--all-clusters")
 
@@ -67,8 +68,17 @@ def parse_request(arguments: list[str]) -> argparse.Namespace:
     paths = [request.kubeconfig] if request.kubeconfig else os.environ.get("KUBECONFIG", "").split(os.pathsep)
     request.kubeconfigs = [_to_absolute_path(path) for path in paths if path] or [os.path.expanduser("~/.kube/config")]
     if request.config:
-        request.config = sys.stdin.read() if request.config == "-" else Path(request.config).read_text("utf-8")
+        request.config = _read_config(request.config).hex()
     return request
+
+
+def _read_config(path: str) -> bytes:
+    """Read the file of `--config`. The pytest process decodes it, because that needs a library."""
+    with sys.stdin.buffer if path == "-" else open(path, "rb") as stream:
+        data = stream.read(_MAX_CONFIG_BYTES + 1)
+    if len(data) > _MAX_CONFIG_BYTES:
+        raise KindError(f"--config: the content is larger than the limit of {_MAX_CONFIG_BYTES >> 20} MiB")
+    return data
 
 
 def main(socket_path: str, *arguments: str) -> None:

@@ -8,7 +8,8 @@ from argparse import Namespace
 from collections import Counter
 from typing import Any, NamedTuple
 
-from kube32_sim.apimachinery.serializer import yamltext
+from kube32_sim.apimachinery.inputs.documents import parse_object
+from kube32_sim.apimachinery.inputs.text import InputError, decode_text
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import parse_duration
 from kube32_sim.apis.core.node_state import CONTROL_PLANE_LABEL
@@ -53,9 +54,9 @@ def plan_cluster(request: Namespace) -> ClusterPlan:
     except ValueError as error:
         raise KindError(f"--wait: {error}") from None
     try:
-        config: Any = yamltext.loads(request.config.encode())[0] if request.config else _TYPE_FIELDS
-    except yamltext.YamlError as error:
-        raise KindError(f"--config: invalid YAML: {error}") from None
+        config: Any = parse_object(decode_text(bytes.fromhex(request.config))) if request.config else _TYPE_FIELDS
+    except InputError as error:
+        raise KindError(f"--config: {error}") from None
     ignored = _check_fields(config, "", {"kind": str, "apiVersion": str, "name": str, "nodes": list}, _IGNORED_FIELDS)
     for field, expected in _TYPE_FIELDS.items():
         if config.get(field) != expected:
@@ -78,7 +79,7 @@ def plan_cluster(request: Namespace) -> ClusterPlan:
 def _check_fields(value: Any, prefix: str, used: dict[str, type], ignored: tuple[str, ...]) -> list[str]:
     """Check the names and types of a mapping's fields, and return the paths of the ignored ones that it sets."""
     if not isinstance(value, dict):
-        raise KindError(f"--config: {prefix.rstrip('.') or 'the document'} must be a mapping")
+        raise KindError(f"--config: {prefix.rstrip('.')} must be a mapping")
     for field, content in value.items():
         if field not in used and field not in ignored:
             raise KindError(f"--config: unknown field {prefix}{field}; the simulated ones are {', '.join(used)}")

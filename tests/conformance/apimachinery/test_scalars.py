@@ -13,8 +13,8 @@ import pytest
 import yaml
 
 from kube32_sim.apimachinery.equality import is_json_equal
+from kube32_sim.apimachinery.inputs.documents import parse_documents
 from kube32_sim.apimachinery.serializer import jsontext, yamltext
-from kube32_sim.client.documents import parse_documents
 from tests.support.programs import DEFAULT_KUBECTL
 from tests.support.seeds import choose_size, seeds
 
@@ -71,8 +71,8 @@ def find_changes(inputs: list[Any], expected: list[Any], actual: list[Any]) -> l
 
 
 def read_values(data: bytes) -> list[Any]:
-    (document,) = parse_documents(data)
-    assert document.error_message == ""
+    (document,) = parse_documents(data.decode())
+    assert document.error_message is None
     values: list[Any] = document.value["values"]
     return values
 

@@ -166,7 +166,7 @@ def test_fleet_tutorial_example_passes(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("name", ["flaky-api.yaml", "busy-api.yaml"])
 def test_example_fault_scenario_is_valid(name: str) -> None:
-    assert parse_spec(decode_scenario((CLONE / "examples" / name).read_bytes())["spec"])[1] == []
+    assert parse_spec(decode_scenario((CLONE / "examples" / name).read_text())["spec"])[1] == []
 
 
 @pytest.mark.parametrize("theme", ["light", "dark"])

@@ -194,7 +194,13 @@ def test_cli_is_exempt_from_scenario_that_fails_all_requests(faults: RunCommand,
         (json.dumps(scenario(rule(probability=2))), "spec.rules[0].probability: Invalid value: 2"),
         (json.dumps({**scenario(rule()), "kind": "Pod"}), "Pod"),
         ("spec: [", "yaml: line 2"),
-        ("", "spec.rules: Required value: must contain at least one rule"),
+        ("", "the file must contain an object"),
+        (
+            "metadata: {name: flaky}\nspec: {rules: []}",
+            'metadata.name: Invalid value: "flaky": must be cluster',
+        ),
+        ("spec: {rules: []}\n---\nspec: {}", "line 2: a second document starts here"),
+        ("{}", "spec.rules: Required value: must contain at least one rule"),
     ],
 )
 def test_set_rejects_invalid_scenario(faults: RunCommand, http: Http, file: Path, text: str, problem: str) -> None:
@@ -233,11 +239,11 @@ def test_set_reports_malformed_json_on_one_line(tmp_path: Path, run_cli: RunComm
     assert result.exit_code == 2
     usage, stderr = result.stderr.splitlines()
     assert usage.startswith("usage: ")
-    assert "unexpected end of JSON input" in stderr
+    assert "line 2: invalid JSON" in stderr
 
 
 def test_set_reports_closed_stdin(monkeypatch: pytest.MonkeyPatch, run_cli: RunCommand) -> None:
     monkeypatch.setattr("sys.stdin", None)
     result = run_cli("faults", "set", "-")
-    assert result.exit_code == 1
+    assert result.exit_code == 2
     assert "standard input is closed" in result.stderr

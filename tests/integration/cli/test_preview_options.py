@@ -129,7 +129,7 @@ def test_operations_option_preserves_huge_integers_and_lone_surrogates(tmp_path:
     [
         (b"[[1,?]]", "is not valid JSON: Expecting value (line 1, column 5)"),
         (b"{}", 'must be a JSON list of operations, such as [["pending"]]'),
-        (b"\xff", "is not valid UTF-8"),
+        (b"\xff", "line 1: the text is not UTF-8"),
         (b"[" * 100_000, "is nested too deeply"),
         (b"[[" + b"9" * 100_001 + b"]]", "a number has more than 100000 digits"),
         (None, "No such file or directory"),

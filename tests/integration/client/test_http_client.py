@@ -12,7 +12,9 @@ from aiohttp import web
 from aiohttp.test_utils import RawTestServer, TestServer
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.util.key_pairs import load_key_pair
+from kube32_sim.apimachinery.inputs.pem import load_key_pair
+from kube32_sim.apimachinery.inputs.text import InputError
+from kube32_sim.apiserver.server.certificate_authority import generate_ca
 from kube32_sim.client import CONFIG_MAPS, DEPLOYMENTS, LEASES, NODES, PODS, Resource, UnreachableError, WatchEvent
 from kube32_sim.client.http import HttpClient, build_path
 from kube32_sim.client.kubeconfig import Access
@@ -268,8 +270,8 @@ async def test_new_certificate_after_an_outage_is_logged_once_with_the_remedy(ca
 
 def test_invalid_client_certificate_leaves_no_temporary_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
-    with pytest.raises(ssl.SSLError):
-        load_key_pair(ssl.create_default_context(), b"no certificate", b"no key")
+    with pytest.raises(InputError, match="the key does not match the certificate"):
+        load_key_pair(ssl.create_default_context(), generate_ca(0).certificate, generate_ca(0).key)
     assert list(tmp_path.iterdir()) == []
 
 

@@ -137,14 +137,15 @@ def test_yaml_alias_bomb_is_rejected(tmp_path):
     lines = ["a0: &a0 [x, x, x, x, x, x, x, x, x, x]"]
     lines += [f"a{n}: &a{n} [{', '.join([f'*a{n - 1}'] * 10)}]" for n in range(1, 12)]
     assert file_errors(tmp_path, "\n".join(lines)) == [
-        "app.yaml, document 1: yaml: document contains excessive aliasing: aliases expand to more than 100580 nodes"
+        "app.yaml, document 1: yaml: line 5: document contains excessive aliasing: "
+        "aliases expand to more than 100580 nodes"
     ]
 
 
 @pytest.mark.parametrize("text", ["[" * 100_000, '{"a":' * 100_000, "a: " + "{b: " * 5_000])
 def test_nesting_depth_is_limited(tmp_path, text):
     (error,) = file_errors(tmp_path, text)
-    assert "nested more than 250 levels" in error or "exceeded maximum nesting depth" in error
+    assert "nested more than 250 levels" in error or "exceeded max depth" in error
 
 
 def test_duplicate_keys_produce_warnings(tmp_path):
@@ -205,7 +206,7 @@ def test_lists_are_flattened(tmp_path):
         ("a", "document 1, items[0]"),
         ("b", "document 1, items[1], items[0]"),
     ]
-    assert read(tmp_path, "apiVersion: v1\nkind: List\nitems:\n") == []
+    assert names(read(tmp_path, f"apiVersion: v1\nkind: List\nitems:\n---\n{json.dumps(pod)}")) == ["a"]
 
 
 def test_typed_list_items_inherit_kind(tmp_path):

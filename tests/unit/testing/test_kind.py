@@ -41,8 +41,8 @@ def test_invalid_command_line_is_rejected(arguments: str, message: str) -> None:
 @pytest.mark.parametrize(
     ("text", "message"),
     [
-        ("{", "invalid YAML"),
-        ("[]", "the document must be a mapping"),
+        ("{", "yaml: line 2: did not find expected"),
+        ("[]", "the file must contain an object"),
         ("kind: Cluster", "apiVersion must be"),
         (HEADER + "node: []", "unknown field node"),
         (HEADER + "nodes: 3", "nodes must be a list"),

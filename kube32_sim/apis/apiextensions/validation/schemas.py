@@ -7,7 +7,7 @@ import orjson
 from kube32_sim.apimachinery.errors import FieldError, forbidden_field, invalid_value
 from kube32_sim.apimachinery.leniency import is_lenient
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.content_cache import ContentCache
+from kube32_sim.apimachinery.util.caches import ContentCache
 from kube32_sim.apis.apiextensions.structural.default_validation import validate_defaults
 from kube32_sim.apis.apiextensions.validation.formatting import GO_NAMES, format_schema
 from kube32_sim.apis.apiextensions.validation.nodes import MAX_DEPTH, iter_schemas, walk_schema

@@ -8,9 +8,8 @@ from decimal import Decimal
 from functools import partial
 
 from kube32_sim.apimachinery.clock.time_zones import load_time_zone
-from kube32_sim.apimachinery.gotime import parse_go_duration
 from kube32_sim.apimachinery.mock_defenses.unmocked import UNIX_EPOCH, datetime, timedelta, timezone, tzinfo
-from kube32_sim.apimachinery.util.durations import UNITS
+from kube32_sim.apimachinery.util.durations import UNITS, parse_go_duration
 from kube32_sim.apis.cel.functions.declarations import DURATION, TIMESTAMP, build_conversion_error, declare_builtin
 from kube32_sim.apis.cel.values import NANOS_PER_SECOND, Duration, Timestamp, check_int
 

@@ -16,7 +16,7 @@ from kube32_sim.apimachinery import leniency
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.serializer.negotiation import JSON, RESPONSE_MEDIA_TYPES
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.content_cache import ContentCache
+from kube32_sim.apimachinery.util.caches import ContentCache
 from kube32_sim.apimachinery.util.offload import run_on_event_loop
 from kube32_sim.apiserver.endpoints.discovery import list_sorted_group_versions
 from kube32_sim.apiserver.endpoints.openapi.custom import (

@@ -8,8 +8,6 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
-import orjson
-
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.group_resources import CRD_KIND
 from kube32_sim.apimachinery.meta import get_labels, get_nested
@@ -18,7 +16,7 @@ from kube32_sim.apis import sim
 from kube32_sim.apis.core.node_state import get_node_type_name, reports_free_resources
 from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
 from kube32_sim.client import CLOCKS, NODES, PODS, Resource, UnreachableError
-from kube32_sim.client.manifests import Manifest, parse_manifests
+from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.results import PreviewError
 from kube32_sim.features.preview.source.decoding import RESOURCE_TYPES, decode_existing, describe_unknown_kind
 from kube32_sim.features.preview.source.kinds import (
@@ -278,9 +276,7 @@ def read_file(path: str) -> ClusterState:
     collector = _FileCollector()
     with pause_gc():
         contents = read_snapshot([path])
-        for manifest in parse_manifests(
-            zip(map(orjson.loads, contents.lines), map(str, contents.sources), strict=True)
-        ):
+        for manifest in contents.parse_manifests():
             collector.add(manifest)
     if collector.problems:
         raise PreviewError("\n".join(collector.problems))

@@ -7,9 +7,9 @@ from collections.abc import Collection, Mapping
 from pathlib import Path
 from typing import Any, Literal, NamedTuple, get_args
 
-from kube32_sim.apimachinery.util.special_files import read_with_timeout
+from kube32_sim.apimachinery.inputs.documents import parse_strictly
+from kube32_sim.apimachinery.inputs.text import read_text
 from kube32_sim.apis.sim.container_behaviors import validate_match
-from kube32_sim.client.documents import parse_documents
 from kube32_sim.options import OptionError
 
 Network = Literal["host", "isolated"]
@@ -45,18 +45,14 @@ class LocalRule(NamedTuple):
 def read_rule_file(path: Path) -> list[LocalRule]:
     """Return the rules in a YAML or JSON file. Raise OptionError unless it has some, and all are valid."""
     try:
-        return _parse_rule_list(read_with_timeout(path))
-    except OSError as error:
-        raise OptionError(f"--local-programs {path}: {error.strerror}") from error
+        return _parse_rule_list(read_text(path, may_time_out=True))
     except ValueError as error:
         raise OptionError(f"--local-programs {path}: {error}") from None
 
 
-def _parse_rule_list(data: bytes) -> list[LocalRule]:
+def _parse_rule_list(text: str) -> list[LocalRule]:
     entries = []
-    for document in parse_documents(data):
-        if problem := document.error_message or next(iter(document.warnings), ""):
-            raise ValueError(problem)
+    for document in parse_strictly(text):
         if not isinstance(document.value, list):
             raise ValueError('expected a list of rules, such as `- match: {image: "operator:*"}`')
         entries += document.value

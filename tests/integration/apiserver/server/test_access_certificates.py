@@ -199,8 +199,8 @@ async def test_self_signed_server_applies_tls_settings(monkeypatch: pytest.Monke
     ("text", "message"),
     [
         (None, "No such file or directory"),
-        ("nothing", "the file contains no PEM certificate"),
-        ("-----BEGIN CERTIFICATE-----\nx\n-----END CERTIFICATE-----\n", "the file contains an invalid certificate"),
+        ("nothing", "no PEM-encoded certificate found"),
+        ("-----BEGIN CERTIFICATE-----\nx\n-----END CERTIFICATE-----\n", "the certificate is malformed"),
     ],
 )
 async def test_unusable_client_ca_file_is_reported(tmp_path: Path, text: str | None, message: str) -> None:

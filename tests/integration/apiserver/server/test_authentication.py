@@ -72,7 +72,7 @@ def test_token_file_accepts_bom_and_crlf(tmp_path: Path) -> None:
         ("a,b," + "c" * 200_000, "line 1: field larger than field limit"),
         ("", "the file contains no tokens"),
         ("# nothing\n", "the file contains no tokens"),
-        (b"a,b,\xff", "not valid UTF-8"),
+        (b"a,b,\xff", "line 1: the text is not UTF-8"),
     ],
 )
 def test_invalid_token_file_error_names_file_and_line(tmp_path: Path, text: str | bytes, message: str) -> None:

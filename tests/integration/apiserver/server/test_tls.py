@@ -135,7 +135,7 @@ async def test_server_uses_provided_certificate_and_key(tmp_path: Path) -> None:
         ("key.pem", "cert.pem", "--tls-cert {cert}: no PEM-encoded certificate found"),
         ("cert.pem", "cert.pem", "--tls-key {key}: no PEM-encoded private key found"),
         ("cert.pem", "other.pem", "--tls-cert {cert}, --tls-key {key}: the key does not match the certificate"),
-        ("damaged.pem", "key.pem", "--tls-cert {cert}, --tls-key {key}: the certificate or key is malformed"),
+        ("damaged.pem", "key.pem", "--tls-cert {cert}: the certificate is malformed"),
         ("cert.pem", "encrypted.pem", "--tls-key {key}: encrypted keys are not supported"),
     ],
 )

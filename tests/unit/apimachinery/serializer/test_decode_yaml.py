@@ -131,7 +131,7 @@ def test_duplicate_key_reports_are_limited() -> None:
 
 def test_merge_sources_are_not_copied() -> None:
     first, second = {"a": 1}, {"a": 2, "b": 3}
-    nested, direct = yamltext._iter_merge_sources([[first], second])
+    direct, nested = yamltext._iter_merge_sources([[first], second])
     assert nested is first
     assert direct is second
 

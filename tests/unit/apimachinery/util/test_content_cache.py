@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kube32_sim.apimachinery.util.content_cache import ENTRY_BYTES, ContentCache
+from kube32_sim.apimachinery.util.caches import ENTRY_BYTES, ContentCache
 
 
 def test_full_cache_drops_the_least_recently_used_result() -> None:

@@ -154,7 +154,7 @@ def test_rule_that_can_never_match_is_rejected(match: JsonObject, effect: JsonOb
 )
 def test_unknown_or_mistyped_field_is_rejected(field: str, message: str) -> None:
     with pytest.raises(ApiError) as caught:
-        decode_scenario(f"kind: FaultScenario\nspec:\n  rules:\n  - {field}".encode())
+        decode_scenario(f"kind: FaultScenario\nspec:\n  rules:\n  - {field}")
     assert message in format_error(caught.value)
 
 
@@ -258,4 +258,4 @@ def test_fault_effect_is_formatted_as_summary() -> None:
 
 
 def test_scenario_can_be_a_yaml_flow_mapping() -> None:
-    assert decode_scenario(b"{kind: FaultScenario, spec: {seed: 7}}")["spec"]["seed"] == 7
+    assert decode_scenario("{kind: FaultScenario, spec: {seed: 7}}")["spec"]["seed"] == 7

@@ -73,8 +73,8 @@ def test_crds_are_ordered_first(tmp_path: Path) -> None:
     ("data", "message"),
     [
         (lines(A) + b'{"kind":', "line 2: invalid JSON"),
-        (lines(A) + b"[]", "line 2: expected an object"),
-        (lines(A) + b'{"apiVersion":"v1","kind":"ConfigMap","x":"\xff"}', "line 2: invalid UTF-8"),
+        (lines(A) + b"[]", "document 2: expected an object"),
+        (lines(A) + b'{"apiVersion":"v1","kind":"ConfigMap","x":"\xff"}', "line 2: the text is not UTF-8"),
         (lines(A) + b'{"apiVersion":"v1","kind":"List","items":7}', "line 2: items: must be an array"),
         (b"a: [", "document 1: "),
         (b"kind: List\nitems: [7]", "document 1, items[0]: expected an object"),
@@ -258,7 +258,7 @@ def test_snapshot_behind_a_missing_directory_is_created_and_replaced(tmp_path: P
 def test_decompression_bomb_is_rejected(tmp_path: Path) -> None:
     file = tmp_path / "state.gz"
     file.write_bytes(gzip.compress(b" " * (1 << 20), mtime=0) * 100)
-    with pytest.raises(CommandError, match=r"more than the limit of \d+ MiB; if you trust the file"):
+    with pytest.raises(CommandError, match=r"larger than the limit of \d+ MiB"):
         read_snapshot([str(file)])
 
 

@@ -1,0 +1,72 @@
+"""Read the bytes of a snapshot or an export, which may be compressed. Only a snapshot may have any size."""
+
+from __future__ import annotations
+
+import gzip
+import re
+import zlib
+from collections.abc import Iterable, Iterator
+from io import BytesIO
+from itertools import chain
+
+from kube32_sim.apimachinery.inputs.text import (
+    MAX_FILE_BYTES,
+    InputError,
+    decode_chunks,
+    limit_size,
+    open_input,
+    read_chunks,
+)
+
+GZIP_MAGIC = b"\x1f\x8b"
+HEADER_BYTES = 400
+MAX_EXPORT_BYTES = 1 << 30
+# An export may decompress to the base size plus this many times its own size. Exports compress by a factor of 10 to 50,
+# and a decompression bomb by 1,000.
+_BASE_DECOMPRESSED_BYTES = 64 << 20
+_MAX_COMPRESSION_RATIO = 100
+# Every snapshot starts with its header, as JSON or as YAML.
+_HEADER = re.compile(r'[-{"\s]*apiVersion[":\s]+sim\.kube32\.io/\w+[",\s]+kind[":\s]+Snapshot\b')
+
+
+def is_snapshot(start: bytes) -> bool:
+    """Return whether the start of an uncompressed file is the header of a snapshot."""
+    try:
+        return _HEADER.match(next(decode_chunks([start[:HEADER_BYTES]]), "")) is not None
+    except InputError:
+        return False
+
+
+def read_content(file: str) -> bytes:
+    """Return the content of a file as UTF-8, where `-` means stdin. Raise InputError on failure."""
+    content = BytesIO()
+    with open_input(file) as stream:
+        try:
+            content.writelines(map(str.encode, _decode_within_limits(read_chunks(stream))))
+        except (gzip.BadGzipFile, EOFError, zlib.error) as error:
+            raise InputError(f"the gzip data is corrupt: {error}") from None
+    return content.getvalue()
+
+
+def _decode_within_limits(chunks: Iterator[bytes]) -> Iterator[str]:
+    first = next(chunks)
+    max_bytes = MAX_EXPORT_BYTES
+    if first.startswith(GZIP_MAGIC):
+        compressed = b"".join(limit_size(chain([first], chunks), max_bytes))
+        max_bytes = min(_BASE_DECOMPRESSED_BYTES + _MAX_COMPRESSION_RATIO * len(compressed), max_bytes)
+        chunks = read_chunks(gzip.GzipFile(fileobj=BytesIO(compressed)))
+        first = next(chunks)
+    if is_snapshot(first):
+        return _limit_object_size(decode_chunks(chain([first], chunks)))
+    # Check the size first, so that an endless file is refused for that reason, whatever it contains.
+    return decode_chunks(limit_size(chain([first], chunks), max_bytes))
+
+
+def _limit_object_size(texts: Iterable[str]) -> Iterator[str]:
+    """Pass on the text of a snapshot for as long as objects keep coming, so that a header alone lifts no limit."""
+    size = 0
+    for text in texts:
+        size = 0 if "apiVersion" in text else size + len(text)
+        if size > MAX_FILE_BYTES:
+            raise InputError(f"an object is larger than the limit of {MAX_FILE_BYTES >> 20} MiB")
+        yield text
