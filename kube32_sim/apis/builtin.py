@@ -12,7 +12,7 @@ from kube32_sim.apimachinery import schema
 from kube32_sim.apimachinery.resources import ALL_VERBS, ResourceTable, ResourceType, Subresource
 from kube32_sim.apimachinery.strategy import Strategy
 from kube32_sim.apimachinery.tables import Columns
-from kube32_sim.apis import kube32, sim
+from kube32_sim.apis import kube32, sim, webhook_reviews
 from kube32_sim.apis.kube32.schemas import build_definitions as kube32_definitions
 from kube32_sim.apis.kube32_strategies import KUBE32_STRATEGIES
 from kube32_sim.apis.printers import get_columns
@@ -20,6 +20,7 @@ from kube32_sim.apis.sim import container_behaviors
 from kube32_sim.apis.strategies import get_strategy
 
 schema.register(kube32_definitions)
+schema.register(webhook_reviews.build_definitions)
 
 READ_WRITE = ("get", "patch", "update")
 CREATE = ("create",)

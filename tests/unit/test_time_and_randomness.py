@@ -101,6 +101,8 @@ ALLOWED = {
     "kube32_sim/apiserver/filters/inflight.py": {"call_later", "time", "asyncio.timeout"},
     "kube32_sim/apiserver/server/connections.py": {"call_later", "time"},
     "kube32_sim/client/exec_credentials.py": {"kube32_sim.apimachinery.clock.real.RealClock"},
+    "kube32_sim/apimachinery/util/retry_after.py": {"kube32_sim.apimachinery.clock.real.RealClock"},
+    "kube32_sim/apiserver/admission/webhook/client.py": {"asyncio.timeout"},
     "kube32_sim/client/http.py": {"asyncio.timeout"},
     "kube32_sim/kubelet/process.py": {"kube32_sim.apimachinery.clock.real.RealClock", "asyncio.timeout"},
     "kube32_sim/client/runtime/leader_election.py": {"asyncio.timeout"},

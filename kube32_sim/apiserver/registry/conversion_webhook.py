@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import orjson
 
-from kube32_sim.apimachinery.errors import format_go_value
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer.decode import DecodeError
 from kube32_sim.apimachinery.types import JsonObject
@@ -16,7 +15,13 @@ from kube32_sim.apimachinery.validation.meta import validate_annotations, valida
 from kube32_sim.apis.admissionregistration import REVIEW_VERSIONS
 from kube32_sim.apis.apiextensions.version import CrdState, CustomVersion
 from kube32_sim.apis.conversion import ConversionFailedError
-from kube32_sim.apiserver.admission.webhook.review import InvalidResponseError, WebhookError, decode_review
+from kube32_sim.apiserver.admission.webhook.review import (
+    InvalidResponseError,
+    WebhookError,
+    decode_review,
+    find_type_mismatch,
+    find_uid_mismatch,
+)
 from kube32_sim.apiserver.registry.interfaces import merge_converted_metadata
 from kube32_sim.apiserver.registry.registry import Registry
 
@@ -85,25 +90,21 @@ class ConversionWebhook:
         body = {"kind": KIND, "apiVersion": f"{GROUP}/{version}", "request": request}
         with self._registry.clock.track_external_wait():
             code, data = await client.call(self._config["clientConfig"], body, TIMEOUT)
-        return _extract_object(decode_review(code, data, GROUP, KIND), version, uid)
+        return _extract_object(decode_review(code, data, GROUP, version, KIND), version, uid)
 
 
 def _extract_object(review: JsonObject, version: str, uid: str) -> object:
-    if version == "v1" and review["apiVersion"] != f"{GROUP}/v1":
-        raise InvalidResponseError(
-            f"expected webhook response of {GROUP}/v1, Kind={KIND}, got {review['apiVersion']}, Kind={KIND}"
-        )
+    if version == "v1" and (problem := find_type_mismatch(review, GROUP, KIND)):
+        raise InvalidResponseError(problem)
     response = review.get("response")
-    if not isinstance(response, dict):
+    if response is None:
         raise InvalidResponseError("no response provided")
-    if version == "v1" and response.get("uid") != uid:
-        raise InvalidResponseError(
-            f"expected response.uid={format_go_value(uid)}, got {format_go_value(response.get('uid', ''))}"
-        )
-    result = response["result"] if isinstance(response.get("result"), dict) else {}
+    if version == "v1" and (problem := find_uid_mismatch(response, uid)):
+        raise InvalidResponseError(problem)
+    result = response.get("result", {})
     if (status := result.get("status", "")) != "Success":
         raise InvalidResponseError(result.get("message") or f"response.result.status was '{status}', not 'Success'")
-    objects = response["convertedObjects"] if isinstance(response.get("convertedObjects"), list) else []
+    objects = response.get("convertedObjects", [])
     if len(objects) != 1:
         raise _InvalidObjectError(f"{len(objects)} objects, expected 1")
     return objects[0]

@@ -195,10 +195,14 @@ class DiagnosticDecoder:
             except ValueError as error:
                 self.error = self.error or str(error)
                 return None
-        if isinstance(value, list) and all(type(item) is int and 0 <= item < 256 for item in value):
-            return scalars.encode_base64(bytes(value))
-        self._record_type_error(go_type, value)
-        return None
+        if not isinstance(value, list):
+            self._record_type_error(go_type, value)
+            return None
+        for item in value:
+            if type(item) is not int or not 0 <= item < 256:
+                self._record_type_error(GoType("int", "uint8"), item, quote_number=True)
+                return None
+        return scalars.encode_base64(bytes(value))
 
     def decode_quantity(self, go_type: GoType, value: Any) -> Any:
         self.inexact = self.inexact or value.__class__ is float

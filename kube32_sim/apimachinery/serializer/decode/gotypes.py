@@ -173,6 +173,7 @@ StatusDetails: retryAfterSeconds
 
 # Optional string pointers: `""` is kept.
 POINTER_STRINGS = _parse_table("""
+AdmissionResponse: patchType
 AppArmorProfile SeccompProfile: localhostProfile
 AzureDiskVolumeSource: cachingMode fsType kind
 AzureFilePersistentVolumeSource: secretNamespace
@@ -272,13 +273,15 @@ v1.ResourceList: Overhead.podFixed
 []v1.ValidationAction: ValidatingAdmissionPolicyBindingSpec.validationActions
 []v1.VolumeLifecycleMode: CSIDriverSpec.volumeLifecycleModes
 types.UID: ConfigMapNodeConfigSource.uid DeviceRequestAllocationResult.shareID ObjectMeta.uid ObjectReference.uid
-types.UID: OwnerReference.uid Preconditions.uid ResourceClaimConsumerReference.uid
+types.UID: OwnerReference.uid Preconditions.uid ResourceClaimConsumerReference.uid StatusDetails.uid
+types.UID: AdmissionRequest.uid AdmissionResponse.uid ConversionRequest.uid ConversionResponse.uid
 v1.APIServiceConditionType: APIServiceCondition.type
 v1.AddressType: EndpointSlice.addressType
 v1.AllocationConfigSource: DeviceAllocationConfiguration.source
 v1.AppArmorProfileType: AppArmorProfile.type
 v1.AzureDataDiskCachingMode: AzureDiskVolumeSource.cachingMode
 v1.AzureDataDiskKind: AzureDiskVolumeSource.kind
+v1.CauseType: StatusCause.reason
 v1.CompletionMode: JobSpec.completionMode
 v1.ComponentConditionType: ComponentCondition.type
 v1.ConcurrencyPolicy: CronJobSpec.concurrencyPolicy
@@ -332,7 +335,7 @@ v1.NodePhase: NodeStatus.phase
 v1.NodeSelectorOperator: NodeSelectorRequirement.operator
 v1.OSName: PodOS.name
 v1.ParameterNotFoundActionType: ParamRef.parameterNotFoundAction
-v1.PatchType: Mutation.patchType
+v1.PatchType: AdmissionResponse.patchType Mutation.patchType
 v1.PathType: HTTPIngressPath.pathType
 v1.PersistentVolumeClaimConditionType: PersistentVolumeClaimCondition.type
 v1.PersistentVolumeClaimModifyVolumeStatus: ModifyVolumeStatus.status
@@ -386,7 +389,7 @@ v1.SideEffectClass: MutatingWebhook.sideEffects ValidatingWebhook.sideEffects
 v1.Signal: ContainerStatus.stopSignal Lifecycle.stopSignal
 v1.StatefulSetConditionType: StatefulSetCondition.type
 v1.StatefulSetUpdateStrategyType: StatefulSetUpdateStrategy.type
-v1.StatusReason: Validation.reason
+v1.StatusReason: Status.reason Validation.reason
 v1.StorageMedium: EmptyDirVolumeSource.medium
 v1.SubjectKind: flowcontrol.Subject.kind
 v1.SupplementalGroupsPolicy: PodSecurityContext.supplementalGroupsPolicy

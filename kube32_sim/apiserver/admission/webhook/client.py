@@ -6,6 +6,7 @@ ExternalName or manually written Endpoints. In all cases, the certificate must b
 
 from __future__ import annotations
 
+import asyncio
 import base64
 import binascii
 import posixpath
@@ -15,7 +16,7 @@ from collections.abc import Callable
 from contextlib import AbstractAsyncContextManager, nullcontext
 from functools import lru_cache, partial
 from typing import NamedTuple
-from urllib.parse import urlsplit
+from urllib.parse import urljoin, urlsplit
 
 import aiohttp
 import orjson
@@ -27,6 +28,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.dialers import Dialer, open_session
 from kube32_sim.apimachinery.util.floats import convert_whole_floats
 from kube32_sim.apimachinery.util.hosts import describe_socket_error, parse_address
+from kube32_sim.apimachinery.util.retry_after import send_with_retries
 from kube32_sim.apimachinery.validation.names import validate_dns1123_label
 from kube32_sim.apis.core.pod.state import is_finished, is_ready, is_terminating
 from kube32_sim.apis.discovery.endpoints import resolve_target_port
@@ -36,6 +38,7 @@ from kube32_sim.storage.interface import Store
 from kube32_sim.version import VERSION
 
 HTTPS_PORT = 443
+MAX_REDIRECTS = 10  # as in Go's HTTP client
 _SERVICE_SUFFIX = ".svc"
 
 
@@ -282,21 +285,16 @@ class WebhookClient:
     async def call(self, client_config: JsonObject, body: JsonObject, timeout: int) -> tuple[int, bytes]:
         """POST `body` to a webhook and return the HTTP status and response body.
 
-        Raise WebhookUnreachableError if the call fails or takes more than `timeout` seconds.
+        Raise WebhookUnreachableError if the call fails or takes more than `timeout` seconds, including its retries.
         """
         target = resolve_target(client_config)
         url = f"{target.url}?timeout={timeout}s"
+        data = orjson.dumps(convert_whole_floats(body))  # Go cannot decode `2.0` into an integer.
         try:
             async with (
                 self._open_session(client_config, target.context) as session,
-                session.post(
-                    url,
-                    headers=HEADERS,
-                    data=orjson.dumps(convert_whole_floats(body)),  # Go cannot decode `2.0` into an integer.
-                    ssl=target.context,
-                    timeout=aiohttp.ClientTimeout(total=timeout),
-                    allow_redirects=False,
-                ) as response,
+                asyncio.timeout(timeout),
+                await send_with_retries(partial(_post, session, url, data, target.context)) as response,
             ):
                 return response.status, await _read_limited_body(response)
         except (aiohttp.ClientError, TimeoutError, OSError, ValueError, WebhookUnreachableError) as error:
@@ -316,6 +314,29 @@ class WebhookClient:
         if self._session is not None:
             await self._session.close()
             self._session = None
+
+
+async def _post(session: aiohttp.ClientSession, url: str, data: bytes, tls: ssl.SSLContext) -> aiohttp.ClientResponse:
+    """POST a review, and follow the redirects that repeat it, as a web framework sends them to add a trailing slash.
+
+    Unlike upstream, stay within the origin, so that a reply cannot send the review, which may hold a Secret, elsewhere.
+    """
+    origin = _get_origin(url)
+    for _ in range(MAX_REDIRECTS):
+        response = await session.post(url, headers=HEADERS, data=data, ssl=tls, allow_redirects=False)
+        location = response.headers.get("Location")
+        if response.status not in (307, 308) or not location:
+            return response
+        response.release()
+        url = urljoin(url, location)
+        if _get_origin(url) != origin:
+            raise WebhookUnreachableError("refusing a redirect to another scheme, host or port")
+    raise WebhookUnreachableError(f"stopped after {MAX_REDIRECTS} redirects")
+
+
+def _get_origin(url: str) -> tuple[str, str | None, int]:
+    parts = urlsplit(url)
+    return parts.scheme, parts.hostname, parts.port or HTTPS_PORT
 
 
 def _is_serving(pod: JsonObject) -> bool:

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import base64
-import binascii
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from typing import Any, NamedTuple
 
 import orjson
@@ -12,9 +12,12 @@ import orjson
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.errors import ApiError, format_go_value
 from kube32_sim.apimachinery.resources import ResourceType
-from kube32_sim.apimachinery.serializer import jsontext
+from kube32_sim.apimachinery.serializer import jsontext, yamltext
+from kube32_sim.apimachinery.serializer.decode import DecodeError, InexactNumberError, decode_value
 from kube32_sim.apimachinery.serializer.decode.diagnose import get_json_type_name
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis import webhook_reviews
+from kube32_sim.apis.admissionregistration import REVIEW_VERSIONS
 from kube32_sim.apiserver.admission.request import (
     AdmissionRequest,
     build_request_fields,
@@ -68,15 +71,19 @@ def build_review(uid: str, version: str, request: AdmissionRequest, resource_typ
 
 def parse_response(code: int, data: bytes, uid: str, version: str, *, mutating: bool) -> AdmissionResponse:
     """Parse and validate a webhook's HTTP response, or raise InvalidResponseError."""
-    review = decode_review(code, data, GROUP, KIND)
+    review = decode_review(code, data, GROUP, version, KIND)
     response = review.get("response")
     if response is None:
         raise _build_invalid_response_error("webhook response was absent")
-    if not isinstance(response, dict):
-        raise _build_failed_call_error(_format_type_error(response, "response", "AdmissionResponse"))
     if version == "v1":
-        _check_v1_response(review, response, uid)
-    return _convert_response(response, version, mutating=mutating)
+        if problem := find_uid_mismatch(response, uid) or find_type_mismatch(review, GROUP, KIND):
+            raise _build_invalid_response_error(problem)
+        _check_patch_fields(response, mutating=mutating)
+    allowed = response.get("allowed", False)
+    # A denial stands even if its patch is broken. Otherwise, `failurePolicy: Ignore` would admit the request.
+    patch = _decode_patch(response, version) if allowed and mutating else None
+    warnings = [text for text in response.get("warnings", ()) if text]
+    return AdmissionResponse(allowed, response.get("status", {}), patch, warnings)
 
 
 def _build_failed_call_error(reason: str) -> InvalidResponseError:
@@ -87,110 +94,106 @@ def _build_invalid_response_error(reason: str) -> InvalidResponseError:
     return InvalidResponseError(f"received invalid webhook response: {reason}")
 
 
-def decode_review(code: int, data: bytes, group: str, kind: str) -> JsonObject:
-    """Decode an HTTP response as a review of the given kind, or raise InvalidResponseError."""
+def decode_review(code: int, data: bytes, group: str, version: str, kind: str) -> JsonObject:
+    """Decode an HTTP response as a review of the given type, or raise InvalidResponseError.
+
+    As in client-go, the body may leave out `apiVersion` and `kind`. `find_type_mismatch` requires them for v1.
+    """
     if not 200 <= code <= 206:
         raise _build_failed_call_error(_format_http_error(code, data))
     if not data:
         raise _build_failed_call_error(f"0-length response with status code: {code} and content type: application/json")
+    body = _parse_body(data)
+    _check_declared_type(body, group, version, kind)
+    key = webhook_reviews.get_definition_key(version, kind)
     try:
-        review = jsontext.loads(data)
-        jsontext.encode_within_limits(review)
+        try:
+            return decode_value(body, key, exact=data.lstrip().startswith(b"{"))[0]
+        except InexactNumberError:
+            return decode_value(jsontext.loads_exact(data), key)[0]
+    except (DecodeError, jsontext.JsonError) as error:
+        raise _build_failed_call_error(str(error)) from None
+
+
+def _parse_body(data: bytes) -> JsonObject:
+    if not data.lstrip().startswith(b"{"):
+        # Whatever the Content-Type, upstream also tries YAML, which is how it accepts JSON with a byte order mark.
+        with suppress(yamltext.YamlError):
+            if isinstance(document := yamltext.loads(data)[0], dict):
+                return document
+    try:
+        body = jsontext.loads(data)
+        jsontext.encode_within_limits(body)
     except jsontext.JsonError as error:
-        raise _build_failed_call_error(f"couldn't get version/kind; json parse error: {error}") from None
-    if not isinstance(review, dict):
-        raise _build_failed_call_error(
-            "couldn't get version/kind; json parse error: json: cannot unmarshal a non-object"
-        )
-    for name, go_name in (("kind", "Kind"), ("apiVersion", "apiVersion")):
-        if not isinstance(review.get(name), str) or not review[name]:
-            raise _build_failed_call_error(
-                f"Object '{go_name}' is missing in '{data[:_MAX_ERROR_BODY_BYTES].decode('utf-8', 'replace')}'"
+        raise _build_unknown_type_error(str(error)) from None
+    if not isinstance(body, dict | None):
+        raise _build_unknown_type_error(f"json: cannot unmarshal {get_json_type_name(body)} into Go value")
+    return body or {}
+
+
+def _build_unknown_type_error(reason: str) -> InvalidResponseError:
+    return _build_failed_call_error(f"couldn't get version/kind; json parse error: {reason}")
+
+
+def _check_declared_type(body: JsonObject, group: str, version: str, kind: str) -> None:
+    for name in ("apiVersion", "kind"):
+        if not isinstance(body.get(name), str | None):
+            found = get_json_type_name(body[name])
+            raise _build_unknown_type_error(
+                f"json: cannot unmarshal {found} into Go struct field .{name} of type string"
             )
-    if review["kind"] != kind or not review["apiVersion"].startswith(f"{group}/"):
-        raise _build_failed_call_error(f'no kind "{review["kind"]}" is registered for version "{review["apiVersion"]}"')
-    return review
+    declared_version = body.get("apiVersion") or f"{group}/{version}"
+    declared_kind = body.get("kind") or kind
+    if (declared_version, declared_kind) == (f"{group}/{version}", kind):
+        return
+    known_types = [("v1", "Status"), *((f"{group}/{name}", kind) for name in REVIEW_VERSIONS)]
+    if (declared_version, declared_kind) not in known_types:
+        raise _build_failed_call_error(f'no kind "{declared_kind}" is registered for version "{declared_version}"')
+    source = f"{declared_version.rpartition('/')[2]}.{declared_kind}"
+    raise _build_failed_call_error(f"converting ({source}) to ({version}.{kind}): unknown conversion")
 
 
-def _check_v1_response(review: JsonObject, response: JsonObject, uid: str) -> None:
-    actual = response.get("uid", "")
-    if actual != uid:
-        raise _build_invalid_response_error(
-            f"expected response.uid={format_go_value(uid)}, got {format_go_value(actual)}"
-        )
-    if review["apiVersion"] != f"{GROUP}/v1":
-        expected = f"{GROUP}/v1, Kind={KIND}"
-        raise _build_invalid_response_error(
-            f"expected webhook response of {expected}, got {review['apiVersion']}, Kind={review['kind']}"
-        )
+def find_type_mismatch(review: JsonObject, group: str, kind: str) -> str | None:
+    """Return upstream's message if a decoded v1 review does not state its type."""
+    if "apiVersion" in review and "kind" in review:
+        return None
+    found = f"{review.get('apiVersion', '/')}, Kind={review.get('kind', '')}"
+    return f"expected webhook response of {group}/v1, Kind={kind}, got {found}"
 
 
-_RESPONSE_FIELD_TYPES: Mapping[str, tuple[type, str]] = {
-    "allowed": (bool, "bool"),
-    "status": (dict, "v1.Status"),
-    "warnings": (list, "[]string"),
-}
-"""The Python type and Go type name of each response field."""
+def find_uid_mismatch(response: JsonObject, uid: str) -> str | None:
+    """Return upstream's message if a response does not repeat the UID of its request."""
+    found = response.get("uid", "")
+    return None if found == uid else f"expected response.uid={format_go_value(uid)}, got {format_go_value(found)}"
 
 
-def _convert_response(response: JsonObject, version: str, *, mutating: bool) -> AdmissionResponse:
-    for name, (kind, go_name) in _RESPONSE_FIELD_TYPES.items():
-        value = response.get(name)
-        if value is not None and not isinstance(value, kind):
-            raise _build_failed_call_error(_format_type_error(value, f"response.{name}", go_name))
-    patch = _extract_patch(response, version, mutating=mutating)
-    warnings = [text for text in response.get("warnings") or () if isinstance(text, str)]
-    return AdmissionResponse(bool(response.get("allowed")), response.get("status") or {}, patch, warnings)
+def _check_patch_fields(response: JsonObject, *, mutating: bool) -> None:
+    has_patch = "patch" in response
+    has_type = "patchType" in response
+    if not mutating and (has_patch or has_type):
+        field = "patch" if has_patch else "patchType"
+        raise _build_invalid_response_error(f"validating webhook may not return response.{field}")
+    if has_patch and not has_type:
+        raise _build_invalid_response_error("webhook returned response.patch but not response.patchType")
+    if has_type and not has_patch:
+        raise _build_invalid_response_error("webhook returned response.patchType but not response.patch")
+    if response.get("patchType") == "":
+        raise _build_invalid_response_error('webhook returned invalid response.patchType of ""')
 
 
-def _extract_patch(response: JsonObject, version: str, *, mutating: bool) -> Any:
-    encoded = response.get("patch") or ""
-    kind = response.get("patchType")
-    if not isinstance(encoded, str):
-        raise _build_failed_call_error(_format_type_error(encoded, "response.patch", "[]uint8"))
-    if version == "v1":
-        _check_patch_type(encoded, kind, mutating=mutating)
-    if not mutating or not encoded:
+def _decode_patch(response: JsonObject, version: str) -> Any:
+    if "patch" not in response:
         return None
     try:
-        data = base64.b64decode(encoded, validate=True)
-    except binascii.Error:
-        raise _build_failed_call_error("illegal base64 data in response.patch") from None
-    return _decode_patch(data) if data else None
-
-
-def _check_patch_type(encoded: str, kind: object, *, mutating: bool) -> None:
-    if not mutating:
-        if encoded:
-            raise _build_invalid_response_error("validating webhook may not return response.patch")
-        if kind is not None:
-            raise _build_invalid_response_error("validating webhook may not return response.patchType")
-        return
-    if encoded and kind is None:
-        raise _build_invalid_response_error("webhook returned response.patch but not response.patchType")
-    if not encoded and kind is not None:
-        raise _build_invalid_response_error("webhook returned response.patchType but not response.patch")
-    if kind == "":
-        raise _build_invalid_response_error('webhook returned invalid response.patchType of ""')
-    if encoded and kind != "JSONPatch":
-        raise InvalidResponseError(f"unsupported patch type {format_go_value(kind)}")
-
-
-def _decode_patch(data: bytes) -> Any:
-    try:
-        patch = orjson.loads(data)
+        patch = orjson.loads(base64.b64decode(response["patch"]))
     except orjson.JSONDecodeError as error:
         raise InvalidResponseError(f"received undecodable patch in webhook response: {error}") from None
     if patch is not None and not (isinstance(patch, list) and all(isinstance(operation, dict) for operation in patch)):
-        reason = "json: cannot unmarshal patch into Go value of type jsonpatch.Patch"
+        reason = f"json: cannot unmarshal {get_json_type_name(patch)} into Go value of type jsonpatch.Patch"
         raise InvalidResponseError(f"received undecodable patch in webhook response: {reason}")
+    if patch and version == "v1" and response["patchType"] != "JSONPatch":
+        raise InvalidResponseError(f"unsupported patch type {format_go_value(response['patchType'])}")
     return patch
-
-
-def _format_type_error(value: object, path: str, kind: str) -> str:
-    return (
-        f"json: cannot unmarshal {get_json_type_name(value)} into Go struct field AdmissionReview.{path} of type {kind}"
-    )
 
 
 _STATUS_MESSAGES: Mapping[int, str] = {
@@ -208,6 +211,10 @@ _STATUS_MESSAGES: Mapping[int, str] = {
 
 
 def _format_http_error(code: int, data: bytes) -> str:
+    with suppress(InvalidResponseError):
+        status = _parse_body(data)
+        if (status.get("kind"), status.get("status")) == ("Status", "Failure"):
+            return str(status.get("message", ""))
     message = _STATUS_MESSAGES.get(code)
     if message is not None:
         return message
@@ -240,15 +247,12 @@ def build_patch_failed_error(reason: str) -> ApiError:
 
 def build_denied_error(name: str, status: JsonObject) -> ApiError:
     """Convert a webhook's denial to an ApiError. As in upstream, the code defaults to 400."""
-    code = status.get("code")
-    reason = status.get("reason")
-    details = status.get("details")
-    reason = reason if isinstance(reason, str) else ""
+    code = status.get("code", 0)
+    reason = status.get("reason", "")
     message = status.get("message") or reason
     text = f"admission webhook {format_go_value(name)} denied the request" + (
         f": {message}" if message else " without explanation"
     )
-    status_code = code if isinstance(code, int) and 400 <= code <= 599 else 400
-    error = ApiError(status_code, reason, text, details if isinstance(details, dict) else None)
+    error = ApiError(code if 400 <= code <= 599 else 400, reason, text, status.get("details"))
     error.denied_by = "webhook"
     return error

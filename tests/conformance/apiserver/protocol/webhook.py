@@ -39,17 +39,23 @@ def _convert(request: JsonObject) -> JsonObject | web.Response:
 
 
 @contextmanager
-def running_webhook() -> Iterator[dict[str, str]]:
-    """Run the webhook in a thread, and yield the scenario variables `$webhook` and `$bundle`."""
+def serving_in_thread() -> Iterator[WebhookServer]:
     stack = AsyncExitStack()
     with asyncio.Runner(loop_factory=asyncio.new_event_loop) as runner:
         server, loop = runner.run(stack.enter_async_context(WebhookServer().serving())), runner.get_loop()
-        server.handlers["convert"] = _convert
-        config = server.client("convert")
         with ThreadPoolExecutor() as pool:
             pool.submit(loop.run_forever)
             try:
-                yield {"webhook": config["url"], "bundle": config["caBundle"]}
+                yield server
             finally:
                 loop.call_soon_threadsafe(loop.stop)
         runner.run(stack.aclose())
+
+
+@contextmanager
+def running_webhook() -> Iterator[dict[str, str]]:
+    """Run the webhook in a thread, and yield the scenario variables `$webhook` and `$bundle`."""
+    with serving_in_thread() as server:
+        server.handlers["convert"] = _convert
+        config = server.client("convert")
+        yield {"webhook": config["url"], "bundle": config["caBundle"]}

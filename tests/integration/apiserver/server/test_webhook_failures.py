@@ -83,7 +83,7 @@ INVALID_RESPONSES: dict[str, tuple[Any, str]] = {
     "no JSON": (b"oh", "failed to call webhook: couldn't get version/kind; json parse error: invalid character 'o'"),
     "nothing": (b"", "failed to call webhook: 0-length response with status code: 200"),
     "a list": (b"[]", "failed to call webhook: couldn't get version/kind; json parse error: json: cannot unmarshal"),
-    "no kind": (b"{}", "failed to call webhook: Object 'Kind' is missing in '{}'"),
+    "no kind": (b"{}", "received invalid webhook response: webhook response was absent"),
     "another kind": ({"kind": "Pod", "apiVersion": "v1"}, 'failed to call webhook: no kind "Pod" is registered'),
     "no response": ({"response": None}, "received invalid webhook response: webhook response was absent"),
     "another uid": ({"response": {"uid": "x"}}, "received invalid webhook response: expected response.uid="),
@@ -93,8 +93,7 @@ INVALID_RESPONSES: dict[str, tuple[Any, str]] = {
     ),
     "another version": (
         {"apiVersion": "admission.k8s.io/v1beta1"},
-        "received invalid webhook response: expected webhook response of admission.k8s.io/v1, Kind=AdmissionReview, "
-        "got admission.k8s.io/v1beta1, Kind=AdmissionReview",
+        "failed to call webhook: converting (v1beta1.AdmissionReview) to (v1.AdmissionReview): unknown conversion",
     ),
     "500": (500, 'failed to call webhook: an error on the server ("broken") has prevented the request from succeeding'),
     "404": (404, "failed to call webhook: the server could not find the requested resource"),

@@ -64,7 +64,7 @@ INVALID_PATCHES = [
     (True, {"patch": "W10="}, "webhook returned response.patch but not response.patchType"),
     (True, {"patchType": "JSONPatch"}, "webhook returned response.patchType but not response.patch"),
     (True, {"patch": "W10=", "patchType": ""}, 'webhook returned invalid response.patchType of ""'),
-    (True, {"patch": "W10=", "patchType": "Merge"}, 'unsupported patch type "Merge"'),
+    (True, {"patch": encoded([{}]), "patchType": "Merge"}, 'unsupported patch type "Merge"'),
     (True, {"patch": "!", "patchType": "JSONPatch"}, "illegal base64 data"),
     (True, {"patch": encoded({}), "patchType": "JSONPatch"}, "received undecodable patch in webhook response"),
     (True, {"patch": encoded([1]), "patchType": "JSONPatch"}, "received undecodable patch in webhook response"),
@@ -76,7 +76,8 @@ INVALID_PATCHES = [
 
 @pytest.mark.parametrize(("mutating", "response", "message"), INVALID_PATCHES)
 def test_invalid_patch_response_is_rejected(mutating: bool, response: dict[str, Any], message: str) -> None:
-    body = {"kind": "AdmissionReview", "apiVersion": "admission.k8s.io/v1", "response": {"uid": "u", **response}}
+    response = {"uid": "u", "allowed": True, **response}
+    body = {"kind": "AdmissionReview", "apiVersion": "admission.k8s.io/v1", "response": response}
     with pytest.raises(review.InvalidResponseError) as caught:
         review.parse_response(200, orjson.dumps(body), "u", "v1", mutating=mutating)
     assert message in str(caught.value)
@@ -136,10 +137,10 @@ def test_compile_webhooks_applies_settings_and_defaults() -> None:
         ({"response": {"uid": "u", "allowed": "false"}}, "cannot unmarshal"),
         ({"kind": "Other"}, 'no kind "Other" is registered'),
         ({"apiVersion": "v1"}, 'is registered for version "v1"'),
-        ({"apiVersion": "admission.k8s.io/v1beta1"}, "expected webhook response of admission.k8s.io/v1,"),
+        ({"apiVersion": "admission.k8s.io/v1beta1"}, "unknown conversion"),
         ({"response": []}, "cannot unmarshal"),
         ({"response": {"uid": "u", "patch": 1}}, "cannot unmarshal"),
-        ({"kind": ""}, "Object 'Kind' is missing"),
+        ({"kind": ""}, "got admission.k8s.io/v1, Kind=$"),
     ],
 )
 def test_malformed_review_is_rejected(change: dict[str, Any], message: str) -> None:
