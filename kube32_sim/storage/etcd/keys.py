@@ -3,7 +3,7 @@
     PREFIX/format                       version of this layout
     PREFIX/opened                       written whenever a process loads or reloads its cache
     PREFIX/objects/GROUP/PLURAL/KEY     an object, as JSON without apiVersion, kind and resourceVersion
-    PREFIX/head                         rewritten by every write of an object, for consistent reads
+    PREFIX/head                         the cluster ID, rewritten by every write of an object, for consistent reads
     PREFIX/guards/SUBJECT               rewritten by every guarded write on the subject
     PREFIX/leader                       the current leader's term
     PREFIX/private/NAME                 shared data that is not an API object

@@ -106,7 +106,7 @@ class EtcdStore(WatchCache):
                 ORIGIN, lambda: IdGenerator().generate_uid().encode()
             )
             store._common_txn = (
-                Transaction().require_value(store.keys.origin, origin).put(store.keys.head, b"").encode()
+                Transaction().require_value(store.keys.origin, origin).put(store.keys.head, origin).encode()
             )
             kvs, revision = await store._read_snapshot()
             store.load(kvs, revision)
@@ -233,14 +233,21 @@ class EtcdStore(WatchCache):
 
         etcd's own revision would not do, because it also counts writes under other prefixes, which the cache never
         sees. kube-apiserver covers those with progress notifications, which are unreliable before etcd 3.4.31.
+
+        This is not a transaction, because etcd 3.4 refuses even a read-only one while it is over its quota.
         """
         before = self.revision
-        txn = Transaction().get(self.keys.origin, with_value=True).get(self.keys.head)
-        response = await self._etcd.run_retryable_txn(txn.message)
-        origin = requests.get_key_value(response, 0)
-        if response.header.revision < before or origin is None or origin.value != self._watcher.origin:
+        response = await self._etcd.get_range(requests.build_key_request(self.keys.head, with_value=True))
+        head = response.kvs[0] if response.kvs else None
+        # The head key repeats the cluster ID to save a request, but is empty if a release before 2.0 wrote it.
+        origin = head.value if head is not None and head.value else await self._read_value(self.keys.origin)
+        if response.header.revision < before or origin != self._watcher.origin:
             raise StoreUnavailableError(self._format_data_loss_message("nothing was read"))
-        return requests.get_mod_revision(response, 1)
+        return 0 if head is None else int(head.mod_revision)
+
+    async def _read_value(self, key: bytes) -> bytes | None:
+        kvs = (await self._etcd.get_range(requests.build_key_request(key, with_value=True))).kvs
+        return bytes(kvs[0].value) if kvs else None
 
     async def read_private(self) -> dict[str, bytes]:
         prefix = self.keys.build_private_key("")
@@ -251,9 +258,8 @@ class EtcdStore(WatchCache):
 
     async def get_or_create_private(self, name: str, factory: Callable[[], bytes]) -> bytes:
         key = self.keys.build_private_key(name)
-        kvs = (await self._etcd.get_range(requests.build_key_request(key, with_value=True))).kvs
-        if kvs:
-            return bytes(kvs[0].value)
+        if (stored := await self._read_value(key)) is not None:
+            return stored
         value = factory()
         txn = Transaction().require_mod_revision(key, 0).put(key, value).get_on_failure(key)
         response = await self._etcd.run_txn(txn.message)

@@ -114,7 +114,10 @@ class EtcdWatcher:
         stream: Any = self._connection.watch()
         try:
             async with asyncio.timeout(self._connection.timeout) as timeout:
-                await stream.write(requests.build_watch_request(self._keys.root, self._keys.end, position + 1))
+                # Start at a revision that the cache already has, and not at the next one. Before 3.5.16, etcd silently
+                # loses a deletion at the revision to which it compacted (etcd-io/etcd#18089). And 3.6 ignores progress
+                # requests until it has reached the start revision, which an idle etcd never does.
+                await stream.write(requests.build_watch_request(self._keys.root, self._keys.end, position))
                 timeout.reschedule(None)
                 probe_task = asyncio.get_running_loop().create_task(self._probe(stream, timeout), name="etcd probe")
                 try:

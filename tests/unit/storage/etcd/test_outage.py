@@ -5,7 +5,9 @@ from __future__ import annotations
 import asyncio
 import shutil
 from collections.abc import AsyncIterator, Iterator
+from itertools import count
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 import pytest_asyncio
@@ -170,6 +172,65 @@ async def test_compacted_missed_history_is_replayed_as_diff(stores: Stores, stor
         store.list_events_since(MAPS, since)
     await eventually(lambda: not store.health_error, "the watch recovers")
     assert (await store.update(MAPS, "a/new", increment_counter)).changed
+
+
+async def test_deletion_at_the_compacted_revision_is_not_missed(
+    stores: Stores, store: EtcdStore, other: EtcdStore
+) -> None:
+    await create_map(store, "goes")
+    await stores.wait_until_all_synced()
+    await store._watcher.stop()
+    await other.delete(MAPS, "a/goes", lambda _: None)
+    compaction = requests.build_compaction_request(other.revision)
+    compaction.physical = True  # Wait until etcd has really dropped the deletion.
+    await other._etcd.compact(compaction)
+    await create_map(other, "later")
+    store._watcher.start()
+    await eventually(lambda: store.get(MAPS, "a/later"), "the store catches up")
+    assert store.get(MAPS, "a/goes") is None
+
+
+async def test_watch_starts_at_a_revision_that_etcd_has_reached(
+    store: EtcdStore, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Otherwise, etcd 3.6 ignores the progress requests by which an idle server tells that it is alive."""
+    await create_map(store, "x")
+    await store._watcher.stop()
+    build = Mock(wraps=requests.build_watch_request)
+    monkeypatch.setattr(requests, "build_watch_request", build)
+    store._watcher.start()
+    assert await store._watcher.wait_for_reconnect(WAIT_TIMEOUT)
+    build.assert_called_once_with(store.keys.root, store.keys.end, store.revision)
+
+
+async def test_consistent_reads_work_while_etcd_is_over_its_quota(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("ETCD_QUOTA_BACKEND_BYTES", "500000")
+    with running_etcd(tmp_path) as etcd:
+        async with stores_on(etcd) as stores:
+            writer, reader = await stores.open(), await stores.open()
+            names = map(str, count())
+
+            async def is_full() -> bool:
+                try:
+                    await create_map(writer, next(names), text="x" * 100_000)
+                except StoreUnavailableError as error:
+                    return "database space exceeded" in error.message
+                return False
+
+            async def refuses_read_only_transactions() -> bool:
+                try:
+                    await reader._etcd.run_retryable_txn(requests.Transaction().get(reader.keys.head).message)
+                except StoreUnavailableError:
+                    return True
+                return False
+
+            await eventually(is_full, "etcd is full")
+            await eventually(refuses_read_only_transactions, "etcd has counted its last write")
+            await writer.catch_up()
+            await reader.catch_up()
+            assert reader.count(MAPS) == writer.count(MAPS) > 0
 
 
 async def test_history_is_compacted_periodically(stores: Stores) -> None:
