@@ -12,7 +12,7 @@ from typing import NamedTuple
 from kube32_sim.apimachinery.errors import ApiError, bad_request, format_go_value
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.selectors import combine_predicates
-from kube32_sim.apimachinery.util.memoize import memoize_short_strings
+from kube32_sim.apimachinery.util.caches import memoize_short_strings
 
 _ESCAPED = frozenset("\\,=")
 _ESCAPES = {ord(character): f"\\{character}" for character in _ESCAPED}

@@ -1,20 +1,16 @@
-"""Normalize RFC 3339 timestamps as metav1.Time and metav1.MicroTime do, and parse durations as Go does."""
+"""Normalize RFC 3339 timestamps as metav1.Time and metav1.MicroTime do."""
 
 from __future__ import annotations
 
-import json
 import re
-from decimal import Decimal
 
 from kube32_sim.apimachinery.mock_defenses.unmocked import UTC, datetime, timedelta
-from kube32_sim.apimachinery.util.durations import UNITS
 
 _LAYOUT = "2006-01-02T15:04:05Z07:00"
 _MICRO_LAYOUT = "2006-01-02T15:04:05.000000Z07:00"
 # The patterns limit the hour because datetime.fromisoformat() accepts 24:00 since Python 3.14, and Go does not.
 _CANONICAL_RE = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}T(?:[01][0-9]|2[0-3]):[0-9]{2}:[0-9]{2}Z")
 _CANONICAL_MICRO_RE = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}T(?:[01][0-9]|2[0-3]):[0-9]{2}:[0-9]{2}\.[0-9]{6}Z")
-_DURATION_PART = re.compile(r"([0-9]*+\.?[0-9]*+)([^.0-9]*+)")
 _ZERO = "0001-01-01T00:00:00Z"
 
 # Each entry is (layout element, regex, range). A range is (name in Go's error, minimum, maximum).
@@ -136,24 +132,3 @@ def _parse_zone(text: str, layout: str, rest: str) -> tuple[timedelta, str]:
         raise TimeParseError(f"parsing time {_quote(text)}: time zone offset minute out of range")
     offset = timedelta(hours=hours, minutes=minutes)
     return (-offset if match[1] == "-" else offset), rest[6:]
-
-
-def parse_go_duration(text: str) -> int:
-    """Parse a signed duration into nanoseconds like Go's `time.ParseDuration`, or raise ValueError with its message."""
-    rest = text[1:] if text[:1] in ("-", "+") else text
-    quoted = json.dumps(text, ensure_ascii=False)
-    if rest == "0":
-        return 0
-    limit = 2**63 if text.startswith("-") else 2**63 - 1
-    nanos = 0
-    for part in _DURATION_PART.finditer(rest):
-        amount, unit = part.groups()
-        if not amount.strip(".") or float(amount) > limit + 1:
-            break
-        if unit not in UNITS:
-            problem = f"unknown unit {json.dumps(unit, ensure_ascii=False)}" if unit else "missing unit"
-            raise ValueError(f"time: {problem} in duration {quoted}")
-        nanos += int(Decimal(amount) * round(UNITS[unit] * 1e9))
-        if part.end() == len(rest) and nanos <= limit:
-            return -nanos if text.startswith("-") else nanos
-    raise ValueError(f"time: invalid duration {quoted}")

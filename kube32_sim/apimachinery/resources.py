@@ -13,6 +13,7 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Protocol
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.caches import BoundedDict
 from kube32_sim.apimachinery.util.integers import parse_clamped
 
 if TYPE_CHECKING:
@@ -182,7 +183,7 @@ class ResourceTable:
         self._by_path: dict[tuple[str, str, str], ResourceType] = {}
         self._by_kind: dict[tuple[str, str, str], ResourceType] = {}
         self._by_group_resource: dict[tuple[str, str], ResourceType] = {}
-        self._removed: dict[tuple[str, str], ResourceType] = {}
+        self._removed: dict[tuple[str, str], ResourceType] = BoundedDict(MAX_REMOVED_TYPES)
         self._caches: list[dict[Any, Any]] = []
         self.generation = 0
         for resource_type in resource_types:
@@ -209,10 +210,7 @@ class ResourceTable:
             del self._by_kind[resource_type.group, resource_type.version, resource_type.kind]
         if self._by_group_resource.get(resource_type.group_resource) is resource_type:
             del self._by_group_resource[resource_type.group_resource]
-            self._removed.pop(resource_type.group_resource, None)
             self._removed[resource_type.group_resource] = _strip_schema(resource_type)
-            if len(self._removed) > MAX_REMOVED_TYPES:
-                del self._removed[next(iter(self._removed))]
         self._mark_changed()
 
     def create_cache(self) -> dict[Any, Any]:

@@ -10,8 +10,8 @@ import re
 from collections.abc import Iterable
 
 from kube32_sim.apimachinery.errors import FieldError, format_go_value, invalid_value
+from kube32_sim.apimachinery.util.caches import memoize_short_strings
 from kube32_sim.apimachinery.util.hosts import Address
-from kube32_sim.apimachinery.util.memoize import memoize_short_strings
 
 INVALID_IP_MSG = "must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)"
 INVALID_CIDR_MSG = "must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)"

@@ -18,10 +18,9 @@ from collections import Counter, deque
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from kube32_sim.apimachinery.util.caches import ENTRY_BYTES, ContentCache
-
 from kube32_sim.apimachinery.resources import ResourceTable
-from kube32_sim.apimachinery.util import memoize
+from kube32_sim.apimachinery.util import caches
+from kube32_sim.apimachinery.util.caches import ENTRY_BYTES, ContentCache
 from kube32_sim.kestrel.ranking import Ranking
 from kube32_sim.storage.objects import DecodeCache
 
@@ -88,7 +87,7 @@ def _clear_bounded_caches() -> None:
     for obj in gc.get_objects():
         if type(obj) is _CACHE and obj.cache_info().maxsize is not None:
             obj.cache_clear()
-        elif type(obj) is memoize._ResultCache:
+        elif type(obj) is caches._ResultCache:
             obj.clear()
         elif type(obj) is ContentCache:  # test_shared_caches.py checks its size limit.
             obj._free_bytes += sum(ENTRY_BYTES + len(result) for result in obj._results.values())

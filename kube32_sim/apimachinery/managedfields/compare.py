@@ -23,7 +23,7 @@ from kube32_sim.apimachinery.types import JsonObject
 
 ItemIndex = dict[str, list[Any]]
 _SCALAR_TYPES = frozenset((str, int))  # safe as cache keys, unlike bool and float: True == 1 == 1.0
-ELEMENT_CACHE_SIZE = 1024  # path elements cached per list shape
+
 _ABSENT = object()
 _NO_FIELDS: dict[str, tuple[str, Shape]] = {}
 
@@ -42,8 +42,6 @@ def build_path_element(shape: Shape, item: Any) -> str | None:
             return cached
         element = _compute_path_element(shape, item)
         if element is not None:
-            if len(shape.element_cache) >= ELEMENT_CACHE_SIZE:
-                shape.element_cache.clear()
             shape.element_cache[key] = element
         return element
     return _compute_path_element(shape, item)

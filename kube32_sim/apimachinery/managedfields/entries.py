@@ -18,7 +18,7 @@ from kube32_sim.apimachinery.managedfields.fieldset import (
 )
 from kube32_sim.apimachinery.managedfields.gotext import quote
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.memoize import memoize_short_strings
+from kube32_sim.apimachinery.util.caches import memoize_short_strings
 
 APPLY = "Apply"
 UPDATE = "Update"

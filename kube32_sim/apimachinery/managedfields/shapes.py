@@ -21,6 +21,7 @@ from typing import Any
 from kube32_sim.apimachinery import leniency, schema
 from kube32_sim.apimachinery.managedfields.fieldset import build_field_element
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.caches import BoundedDict
 
 LEAF, MAP, KEYED, SET, FREE = range(5)
 
@@ -35,6 +36,8 @@ _KEY_DEFAULTS = {
     ("io.k8s.api.core.v1.LocalObjectReference", "name"): "",
 }
 """Default values of list keys, which the bundled OpenAPI definitions omit."""
+
+ELEMENT_CACHE_SIZE = 1024  # path elements cached per list shape
 
 
 class Shape:
@@ -62,7 +65,7 @@ class Shape:
         self.item = item
         self.keys = keys
         self.defaults = defaults or {}
-        self.element_cache: dict[Any, str] = {}
+        self.element_cache: dict[Any, str] = BoundedDict(ELEMENT_CACHE_SIZE)
         self._properties = properties or {}
         self._fields: dict[str, tuple[str, Shape]] | None = None
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import sys
-import unicodedata
 from collections.abc import Collection, Iterable, Sequence
 from difflib import get_close_matches
 
@@ -47,25 +46,14 @@ def format_noun_and_names(noun: str, names: Collection[str]) -> str:
 
 def format_table(rows: Sequence[Sequence[str]]) -> list[str]:
     """Return one line per row in kubectl's layout, with unprintable characters escaped."""
+    from rich.cells import cell_len
+
     cells = [[escape_unprintable(cell) for cell in row] for row in rows]
-    widths = [max(map(_compute_display_width, column)) for column in zip(*cells, strict=True)]
+    widths = [max(map(cell_len, column)) for column in zip(*cells, strict=True)]
     return [
-        "".join(
-            cell + " " * (width - _compute_display_width(cell) + 3) for cell, width in zip(row, widths, strict=True)
-        ).rstrip()
+        "".join(cell + " " * (width - cell_len(cell) + 3) for cell, width in zip(row, widths, strict=True)).rstrip()
         for row in cells
     ]
-
-
-def _compute_display_width(text: str) -> int:
-    """Return the display width: wide characters take two columns and combining characters none."""
-    if text.isascii():
-        return len(text)
-    marks = ("Mn", "Me")
-    return sum(
-        0 if unicodedata.category(c) in marks else 2 if unicodedata.east_asian_width(c) in ("W", "F") else 1
-        for c in text
-    )
 
 
 def suggest(word: str, choices: Iterable[str]) -> str:

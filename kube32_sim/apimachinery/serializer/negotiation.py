@@ -13,7 +13,7 @@ from typing import Literal, NamedTuple
 
 from kube32_sim.apimachinery.errors import ApiError, not_acceptable, unsupported_media_type
 from kube32_sim.apimachinery.resources import ResourceType
-from kube32_sim.apimachinery.util.memoize import memoize_short_strings
+from kube32_sim.apimachinery.util.caches import memoize_short_strings
 
 TEXT_CONTENT_TYPE = "text/plain; charset=utf-8"
 JSON = "application/json"

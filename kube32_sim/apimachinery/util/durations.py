@@ -2,39 +2,65 @@
 
 from __future__ import annotations
 
-import math
+import json
 import re
 import sys
+from contextlib import suppress
 from numbers import Real
 
 from kube32_sim.apimachinery.mock_defenses.unmocked import timedelta
 from kube32_sim.apimachinery.util.usage_errors import UsageValueError
 
-UNITS = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "μs": 1e-6, "ms": 1e-3, "s": 1.0, "m": 60.0, "h": 3600.0}
+NANOSECONDS_PER_UNIT = {
+    "ns": 1,
+    "us": 10**3,
+    "µs": 10**3,
+    "μs": 10**3,
+    "ms": 10**6,
+    "s": 10**9,
+    "m": 60 * 10**9,
+    "h": 3600 * 10**9,
+}
+MAX_GO_NANOSECONDS = 2**63 - 1  # about 292 years
 
-_NUMBER = r"(?:[0-9]+(?:\.[0-9]*)?|\.[0-9]+)"
-_UNIT = "|".join(sorted(UNITS, key=len, reverse=True))
-_PART = re.compile(rf"({_NUMBER})({_UNIT})")
-_DURATION = re.compile(rf"(?:{_NUMBER}(?:{_UNIT}))+", re.ASCII)
-_SECONDS = re.compile(_NUMBER, re.ASCII)
+_PART = re.compile(r"([0-9]*+)\.?([0-9]*+)([^.0-9]*+)")
+_SECONDS = re.compile(r"[0-9]+(?:\.[0-9]*)?|\.[0-9]+")
 _DAYS = re.compile(r"([0-9]{1,6})d")
+_MAX_FRACTION_DIGITS = 19  # Go ignores the rest too.
+
+
+def parse_go_duration(text: str, *, max_nanoseconds: float = MAX_GO_NANOSECONDS) -> int:
+    """Parse a signed duration into nanoseconds like Go's `time.ParseDuration`, or raise ValueError with its message."""
+    rest = text[1:] if text[:1] in ("-", "+") else text
+    quoted = json.dumps(text, ensure_ascii=False)
+    if rest == "0":
+        return 0
+    limit = max_nanoseconds + 1 if text.startswith("-") else max_nanoseconds
+    nanoseconds = 0
+    for part in _PART.finditer(rest):
+        whole, fraction, unit = part.groups()
+        if not (whole or fraction) or float(whole or 0) > limit + 1:
+            break
+        if unit not in NANOSECONDS_PER_UNIT:
+            problem = f"unknown unit {json.dumps(unit, ensure_ascii=False)}" if unit else "missing unit"
+            raise ValueError(f"time: {problem} in duration {quoted}")
+        fraction = fraction[:_MAX_FRACTION_DIGITS]
+        nanoseconds += int(f"0{whole.lstrip('0')}{fraction}") * NANOSECONDS_PER_UNIT[unit] // 10 ** len(fraction)
+        if part.end() == len(rest) and nanoseconds <= limit:
+            return -nanoseconds if text.startswith("-") else nanoseconds
+    raise ValueError(f"time: invalid duration {quoted}")
 
 
 def parse_duration(text: str) -> float:
-    """Parse a Go duration or a plain number into seconds. Raise ValueError if it is invalid or negative."""
-    if _SECONDS.fullmatch(text):
-        seconds = float(text)
-    elif _DURATION.fullmatch(text):
-        seconds = sum(float(number) * UNITS[unit] for number, unit in _PART.findall(text))
-    elif days := _DAYS.fullmatch(text):
+    """Parse a Go duration or a plain number into seconds. Raise ValueError if it is invalid or has a sign."""
+    if days := _DAYS.fullmatch(text):
         raise UsageValueError(f"invalid duration {text!r}: the largest unit is the hour, so use {int(days[1]) * 24}h")
-    else:
-        raise UsageValueError(
-            f"invalid duration {text!r}: use a value such as 500ms, 15s or 1m30s, or a number of seconds"
-        )
-    if not math.isfinite(seconds):
-        raise UsageValueError(f"invalid duration {text!r}: the value is too large")
-    return seconds
+    if not text.startswith(("-", "+")):
+        with suppress(ValueError):
+            # A simulated clock can advance by more than Go's maximum.
+            with_unit = f"{text}s" if _SECONDS.fullmatch(text) else text
+            return parse_go_duration(with_unit, max_nanoseconds=sys.float_info.max) / 10**9
+    raise UsageValueError(f"invalid duration {text!r}: use a value such as 500ms, 15s or 1m30s, or a number of seconds")
 
 
 def format_duration(seconds: float) -> str:

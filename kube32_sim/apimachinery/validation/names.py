@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import re
 
-from kube32_sim.apimachinery.util.memoize import memoize_short_strings
+from kube32_sim.apimachinery.util.caches import memoize_short_strings
 
 NO_ERRORS: list[str] = []
 

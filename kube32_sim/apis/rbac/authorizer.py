@@ -19,6 +19,7 @@ from kube32_sim.apimachinery.authorization import (
 from kube32_sim.apimachinery.errors import format_aggregate, format_go_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import SERVICE_ACCOUNT_PREFIX, User
+from kube32_sim.apimachinery.util.caches import BoundedDict
 from kube32_sim.apimachinery.util.offload import run_on_event_loop
 from kube32_sim.apis.rbac import GROUP
 
@@ -187,7 +188,7 @@ class RbacAuthorizer:
         self._roles: dict[tuple[str, str], Sequence[JsonObject]] = {}
         self._bindings: dict[str, dict[str, _Binding]] = {}
         self._by_subject: dict[str, dict[str, set[str]]] = {}
-        self._grants: dict[tuple[str, tuple[str, ...], str], GrantIndex] = {}
+        self._grants: dict[tuple[str, tuple[str, ...], str], GrantIndex] = BoundedDict(MAX_CACHED_USERS)
         self.rule_resolver = self
 
     def put_role(self, namespace: str, name: str, rules: Sequence[JsonObject]) -> None:
@@ -258,8 +259,6 @@ class RbacAuthorizer:
             elif resolved.role not in seen:
                 seen.add(resolved.role)
                 grants.add(resolved.source, resolved.rules)
-        if len(self._grants) >= MAX_CACHED_USERS:
-            del self._grants[next(iter(self._grants))]
         self._grants[user.name, user.groups, namespace] = grants
         return grants
 

@@ -22,7 +22,7 @@ from kube32_sim.apimachinery.authorization import (
 )
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.users import ANONYMOUS, SERVICE_ACCOUNT_PREFIX, User, get_service_account_groups
-from kube32_sim.apimachinery.util.memoize import memoize_short_strings
+from kube32_sim.apimachinery.util.caches import memoize_short_strings
 from kube32_sim.apimachinery.validation.names import validate_dns1123_subdomain
 from kube32_sim.apiserver.authorization import authorize
 from kube32_sim.apiserver.registry.reviews import AUTHENTICATION_GROUP

@@ -20,7 +20,7 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.output.terminal import escape_unprintable
 from kube32_sim.apimachinery.serializer import negotiation, yamltext
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.memoize import memoize_short_strings
+from kube32_sim.apimachinery.util.caches import memoize_short_strings
 
 
 class LazyList(NamedTuple):

@@ -7,6 +7,7 @@ from typing import NamedTuple
 import orjson
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.caches import BoundedDict
 
 MAX_OBJECTS = 1000
 
@@ -28,7 +29,7 @@ class ReportProblems:
     """
 
     def __init__(self) -> None:
-        self._entries: dict[str, _Entry] = {}  # by UID
+        self._entries: dict[str, _Entry] = BoundedDict(MAX_OBJECTS)  # by UID
 
     def __contains__(self, uid: str) -> bool:
         return uid in self._entries
@@ -40,8 +41,6 @@ class ReportProblems:
         self._entries.pop(uid, None)
         if problems or zeroed:
             self._entries[uid] = _Entry(_hash_status(obj), problems, zeroed)
-        if len(self._entries) > MAX_OBJECTS:
-            del self._entries[next(iter(self._entries))]
 
     def describe(self, obj: JsonObject) -> list[str]:
         entry = self._entries.get(obj["metadata"]["uid"])

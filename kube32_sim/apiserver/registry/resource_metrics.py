@@ -9,7 +9,8 @@ from kube32_sim.apimachinery import gotime
 from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.group_resources import NODES, PODS
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
-from kube32_sim.apiserver.registry.uploads import UploadReader, put_and_evict_oldest
+from kube32_sim.apimachinery.util.caches import BoundedDict
+from kube32_sim.apiserver.registry.uploads import UploadReader
 from kube32_sim.storage.interface import Store
 
 SAMPLE_TTL = 30.0  # seconds
@@ -42,7 +43,9 @@ class ResourceMetrics:
         self._store = store
         self._clock = clock
         self._simulate = simulate
-        self._samples: dict[GroupResource, dict[str, _Sample]] = {NODES: {}, PODS: {}}
+        self._samples: dict[GroupResource, dict[str, _Sample]] = {
+            resource: BoundedDict(limit) for resource, limit in MAX_SAMPLES.items()
+        }
 
     def upload(self, node: str, data: bytes) -> None:
         """Store the samples of a node and its pods. If any field is malformed, raise a 400 and store nothing."""
@@ -68,7 +71,7 @@ class ResourceMetrics:
             if stored is None or stored.get_object()["spec"].get("nodeName", node) == node:  # not another node's pod
                 fields = period | _build_usage_fields(resource, usage)
                 sample = _Sample(stored.uid if stored else "", self._clock.monotonic() + SAMPLE_TTL, fields)
-                put_and_evict_oldest(self._samples[resource], key, sample, MAX_SAMPLES[resource])
+                self._samples[resource][key] = sample
 
     def list(self, resource: GroupResource, namespace: str, name: str) -> Iterator[JsonObject | None]:
         """Yield the metrics of nodes or pods in key order, and None for each one that has no metrics.

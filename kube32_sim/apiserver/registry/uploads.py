@@ -63,11 +63,3 @@ class UploadReader:
         if maximum is not None and len(items) > maximum:
             raise self.build_field_error(field, f"must have at most {maximum} items")
         return [UploadReader(item, self._source, f"{self._prefix}{field}[{index}]") for index, item in enumerate(items)]
-
-
-def put_and_evict_oldest(entries: dict[Any, Any], key: object, value: object, limit: int) -> None:
-    """Store an entry, and drop the least recently stored one if there are more than `limit`."""
-    entries.pop(key, None)
-    entries[key] = value
-    if len(entries) > limit:
-        del entries[next(iter(entries))]

@@ -19,7 +19,7 @@ from kube32_sim.apimachinery.paths import Endpoint, Query, RequestInfo, RequestT
 from kube32_sim.apimachinery.redaction import is_sensitive_path
 from kube32_sim.apimachinery.remote_command import RemoteCommands
 from kube32_sim.apimachinery.users import User
-from kube32_sim.apimachinery.util.memoize import memoize_short_strings
+from kube32_sim.apimachinery.util.caches import memoize_short_strings
 from kube32_sim.apimachinery.util.metrics import stopwatch
 from kube32_sim.apimachinery.warning_log import WarningLog
 from kube32_sim.apiserver.authentication import impersonation

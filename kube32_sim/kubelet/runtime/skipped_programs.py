@@ -10,6 +10,7 @@ from kube32_sim.apimachinery.authorization import AuthorizationAttributes, Autho
 from kube32_sim.apimachinery.group_resources import NAMESPACES, SERVICE_ACCOUNTS
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User, build_service_account_user
+from kube32_sim.apimachinery.util.caches import BoundedDict
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event
 
@@ -34,7 +35,9 @@ class SkippedPrograms:
 
     def __init__(self, store: Store, create_authorizer: Callable[[Store], RoleAuthorizer]) -> None:
         self._pods: dict[tuple[str, str], str] = {}
-        self._tasks: dict[tuple[str, str], tuple[str, Callable[[AuthorizationAttributes], bool]]] = {}
+        self._tasks: dict[tuple[str, str], tuple[str, Callable[[AuthorizationAttributes], bool]]] = BoundedDict(
+            MAX_TASKS
+        )
         # Loading all roles would slow the start of every cluster, so wait until they are needed.
         self._get_authorizer = cache(lambda: create_authorizer(store))
         store.subscribe(self._on_account_changed, [SERVICE_ACCOUNTS])
@@ -48,8 +51,6 @@ class SkippedPrograms:
         if account != "default" and pod["spec"].get("restartPolicy") in ("Never", "OnFailure"):
             user = build_service_account_user(namespace, account)
             self._tasks[namespace, account] = name, self._get_authorizer().capture_permissions(user, namespace)
-            if len(self._tasks) > MAX_TASKS:
-                del self._tasks[next(iter(self._tasks))]
 
     def find_pod(self, actions: Sequence[AuthorizationAttributes]) -> str:
         """Return the `NAMESPACE/NAME` of a pod that has or had permission for any of the actions, or ""."""

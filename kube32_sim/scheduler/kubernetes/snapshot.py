@@ -16,6 +16,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.caches import BoundedDict
 from kube32_sim.kestrel.bindings import Pod
 from kube32_sim.scheduler.cache import SchedulerCache
 from kube32_sim.scheduler.kubernetes.constraints import PodTerm
@@ -94,9 +95,13 @@ class Snapshot:
         self.anti_affinity: Counter[PodTerm] = Counter()
         self.scored_terms: Counter[PodTerm] = Counter()
         self._replicas: dict[KubernetesPod, Counter[str]] = {}
-        self._node_arrays: dict[tuple[Callable[..., int], tuple[Hashable, ...]], NDArray[Any]] = {}
-        self._node_results: dict[Hashable, Any] = {}
-        self._pod_sums: dict[Hashable, tuple[Numbers, int]] = {}  # (sums, log position when last updated)
+        self._node_arrays: dict[tuple[Callable[..., int], tuple[Hashable, ...]], NDArray[Any]] = BoundedDict(
+            MAX_CACHED_ARRAYS
+        )
+        self._node_results: dict[Hashable, Any] = BoundedDict(MAX_CACHED_ARRAYS)
+        self._pod_sums: dict[Hashable, tuple[Numbers, int]] = BoundedDict(
+            MAX_CACHED_ARRAYS
+        )  # (sums, log position when last updated)
         self._log: list[tuple[str, KubernetesPod, int]] = []
         self._log_start = 0  # position of the first entry that has not been trimmed
         self._position = self._layout = -1
@@ -160,7 +165,7 @@ class Snapshot:
         result: T | None = self._node_results.pop(key, None)
         if result is None:
             result = compute(self, *args)
-        _put_in_cache(self._node_results, key, result)
+        self._node_results[key] = result
         return result
 
     def index_objects(self, kind: str, build: Callable[[list[JsonObject]], T]) -> T:
@@ -183,7 +188,7 @@ class Snapshot:
         values = self._node_arrays.pop((function, args), None)
         if values is None:
             values = np.array([function(self.nodes[name], *args) for name in self.names], dtype)
-        _put_in_cache(self._node_arrays, (function, args), values)
+        self._node_arrays[function, args] = values
         return values
 
     def get_topology(self, key: str) -> Topology:
@@ -203,7 +208,7 @@ class Snapshot:
             for name, pod, sign in self._log[position - self._log_start :]:
                 if value := function(pod, *args):
                     sums[self.rows[name]] += value * sign
-        _put_in_cache(self._pod_sums, key, (sums, self._log_start + len(self._log)))
+        self._pod_sums[key] = (sums, self._log_start + len(self._log))
         return sums
 
     def map_rows(self, compute: Callable[..., Numbers], *args: Hashable) -> Numbers:
@@ -219,7 +224,7 @@ class Snapshot:
         elif changes := self._log[position - self._log_start :]:
             rows = np.array([self.rows[name] for name, _, _ in changes])
             values[rows] = compute(self, rows, *args)
-        _put_in_cache(self._node_results, key, (values, self._log_start + len(self._log)))
+        self._node_results[key] = (values, self._log_start + len(self._log))
         return values
 
     def create_zero_array(self) -> Numbers:
@@ -266,10 +271,3 @@ def _adjust_count(counts: Counter[T], key: T, amount: int) -> None:
     counts[key] += amount
     if not counts[key]:
         del counts[key]
-
-
-def _put_in_cache(cache: dict[Any, T], key: Hashable, value: T) -> None:
-    """Add an entry, evicting the least recently stored one if the cache is full."""
-    cache[key] = value
-    if len(cache) > MAX_CACHED_ARRAYS:
-        del cache[next(iter(cache))]

@@ -6,12 +6,12 @@ from unittest.mock import Mock
 
 import aiohttp
 import pytest
-from kube32_sim.apimachinery.util.caches import ContentCache
 
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.leniency import SD_SOURCE, run_validation
 from kube32_sim.apimachinery.serializer import yamltext
+from kube32_sim.apimachinery.util.caches import ContentCache
 from kube32_sim.apis.apiextensions.validation import schemas
 from kube32_sim.apis.apiextensions.validation.openapi import ValidationOptions
 from kube32_sim.apiserver.endpoints.openapi import documents

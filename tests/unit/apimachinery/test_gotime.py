@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 
 from kube32_sim.apimachinery import gotime
-from kube32_sim.apimachinery.gotime import TimeParseError, parse_go_duration
+from kube32_sim.apimachinery.gotime import TimeParseError
+from kube32_sim.apimachinery.util.durations import parse_go_duration
 
 
 @pytest.mark.parametrize(

@@ -12,7 +12,7 @@ from typing import Any
 from kube32_sim.apimachinery import gotime
 from kube32_sim.apimachinery.serializer.decode import scalars
 from kube32_sim.apimachinery.serializer.decode.types import GoField, GoStruct, GoType, get_struct
-from kube32_sim.apimachinery.util.memoize import memoize_short_strings
+from kube32_sim.apimachinery.util.caches import memoize_short_strings
 
 Decoder = Callable[[Any], Any]
 

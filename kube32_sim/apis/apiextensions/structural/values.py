@@ -8,6 +8,7 @@ from typing import Any
 
 from kube32_sim.apimachinery.managedfields.gotext import format_value
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.caches import BoundedDict
 from kube32_sim.apimachinery.util.integers import MAX_INT64, MIN_INT64
 from kube32_sim.apis.string_formats import get_format_checker
 
@@ -85,7 +86,7 @@ def should_drop_null(schema: JsonObject | None) -> bool:
 
 
 _CACHE_SIZE = 256
-_cache: dict[int, EnumValues] = {}
+_cache: dict[int, EnumValues] = BoundedDict(_CACHE_SIZE)
 
 
 class EnumValues:
@@ -122,7 +123,5 @@ def get_enum(values: list[Any]) -> EnumValues:
     """Return a cached `EnumValues` lookup for a schema's list of enum values."""
     enum = _cache.get(id(values))
     if enum is None or enum.values is not values:
-        if len(_cache) >= _CACHE_SIZE:
-            _cache.clear()
         enum = _cache[id(values)] = EnumValues(values)
     return enum

@@ -9,7 +9,7 @@ from functools import partial
 
 from kube32_sim.apimachinery.clock.time_zones import load_time_zone
 from kube32_sim.apimachinery.mock_defenses.unmocked import UNIX_EPOCH, datetime, timedelta, timezone, tzinfo
-from kube32_sim.apimachinery.util.durations import UNITS, parse_go_duration
+from kube32_sim.apimachinery.util.durations import NANOSECONDS_PER_UNIT, parse_go_duration
 from kube32_sim.apis.cel.functions.declarations import DURATION, TIMESTAMP, build_conversion_error, declare_builtin
 from kube32_sim.apis.cel.values import NANOS_PER_SECOND, Duration, Timestamp, check_int
 
@@ -83,7 +83,7 @@ def _get_field(getter: Callable[[datetime], int], value: Timestamp, zone: str = 
 
 
 def _count_units(unit: str, value: Duration) -> int:
-    return int(Decimal(value.nanos) / round(UNITS[unit] * NANOS_PER_SECOND))
+    return int(Decimal(value.nanos) / NANOSECONDS_PER_UNIT[unit])
 
 
 _TIMESTAMP_FIELDS: dict[str, Callable[[datetime], int]] = {
