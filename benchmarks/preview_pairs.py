@@ -78,7 +78,6 @@ def generate_export(deployments: int, nodes: int = NODES) -> Iterator[JsonObject
 
 
 def write_objects(path: Path, *items: JsonObject) -> str:
-    """Write one document per object, because older versions limit the size of a document."""
     path.write_bytes(b"\n---\n".join(map(orjson.dumps, items)))
     return str(path)
 

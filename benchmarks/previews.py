@@ -59,9 +59,7 @@ async def measure_preview(bench: Bench, server: Process, spec: JsonObject, node_
 
 
 async def measure_simulated_pod(bench: Bench, server: Process) -> float:
-    # Without a second object, versions before 0.3 would skip the simulation, and could not serve as a baseline.
-    spec = {"pods": [build_wanted_pod()], "objects": [build_config_map("unrelated")]}
-    return await measure_preview(bench, server, spec, BOARDS, 3)
+    return await measure_preview(bench, server, {"pods": [build_wanted_pod()]}, BOARDS, 3)
 
 
 async def measure_kestrel_pod(bench: Bench, server: Process) -> float:

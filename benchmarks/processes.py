@@ -25,11 +25,8 @@ def read_cpu_seconds(pid: int) -> float:
 
 def find_interpreter(root: Path) -> str:
     """Return the Python for a checkout. Another checkout may need the dependencies in its own virtual environment."""
-    for name in (".run-venv", ".venv"):  # Before version 1.2.0, run.py used the second name.
-        own = root / name / "bin" / "python"
-        if root != ROOT and own.exists():
-            return str(own)
-    return sys.executable
+    own = root / ".run-venv" / "bin" / "python"
+    return str(own) if root != ROOT and own.exists() else sys.executable
 
 
 def build_environment(root: Path) -> dict[str, str]:

@@ -52,7 +52,6 @@ def _add_node_fault_action(actions: Commands) -> None:
         actions,
         "node",
         "Inject or clear a fault on nodes",
-        aliases=["board"],
         usage="(NODE... | -l SELECTOR) FAULT [OPTION]...",
         examples={
             "Reset two nodes every 20 seconds": "esp32-node-01 esp32-node-02 brownout:20s",

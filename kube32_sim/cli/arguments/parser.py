@@ -71,7 +71,7 @@ class Parser(argparse.ArgumentParser):
         option = first.partition("=")[0] if first.startswith("--") else first[:2]  # as in --output=json and -ojson
         if option in self._option_string_actions:
             return
-        owners = list(dict.fromkeys(self._iter_commands_with(option)))  # An alias repeats its command.
+        owners = list(self._iter_commands_with(option))
         typed = [command for command in owners if set(command.split()) <= set(arguments)]
         if names := [f"`{command}`" for command in typed or owners]:
             self.error(f"{option} must follow {'one of ' if len(names) > 1 else ''}{', '.join(names)}")
@@ -227,12 +227,10 @@ def add_action_subparsers(parser: Parser) -> Commands:
     return parser.add_subparsers(title="actions", description=hint, prog=parser.prog, metavar="ACTION", required=True)
 
 
-def add_action(
-    actions: Commands, name: str, summary: str, *, usage: str, examples: Mapping[str, str], aliases: Sequence[str] = ()
-) -> Parser:
+def add_action(actions: Commands, name: str, summary: str, *, usage: str, examples: Mapping[str, str]) -> Parser:
     """Add a subcommand that connects to a server."""
     settings = build_parser_settings(summary, [SERVER_LOOKUP_HELP], examples)
-    parser = actions.add_parser(name, aliases=aliases, help=summary, usage=f"%(prog)s {usage}", **settings)
+    parser = actions.add_parser(name, help=summary, usage=f"%(prog)s {usage}", **settings)
     parser.set_defaults(action=name, error=parser.error)
     add_server_options(parser)
     return parser

@@ -12,7 +12,7 @@ import pytest
 
 from tests.support.commands import RunCommand
 
-READ_FIRST = ["clock show", "faults show", "faults board n stopped"]
+READ_FIRST = ["clock show", "faults show", "faults node n stopped"]
 WRITE_FIRST = ["why pod/x", "clock advance 1s"]
 """These commands start with a write, so they check the server's version before anything else."""
 

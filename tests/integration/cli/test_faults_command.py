@@ -179,7 +179,7 @@ def test_set_reads_scenario_from_stdin(
 def test_cli_is_exempt_from_scenario_that_fails_all_requests(faults: RunCommand, file: Path) -> None:
     file.write_text(json.dumps(scenario(rule(effect={"reset": True}))))
     assert faults("set", file).exit_code == 0
-    assert faults("board", "esp32-node-01", "none").exit_code == 0
+    assert faults("node", "esp32-node-01", "none").exit_code == 0
     assert faults("clear").exit_code == 0
 
 
