@@ -44,9 +44,8 @@ PARALLEL = ("-n", str(min(4, (os.cpu_count() or 1) + 1)), "--dist=worksteal")
 PROGRAM = "KUBE32_SIM_PROGRAM"
 """Environment variable that sets the program name in usage messages and hints."""
 KUBECONFIG = "~/.kube/kube32-sim"
-PYTHONS_WITH_WHEELS = ("python3.14", "python3.13", "python3.12", "python3.11")
-ORJSON_PROBLEM = "orjson has no wheel for this Python with glibc older than 2.39"
-ORJSON_REMEDY = "Use Python 3.11 to 3.14, or install a C compiler and the current Rust from https://rustup.rs."
+PYTHONS = ("python3.14", "python3.13", "python3.12", "python3.11", "python3.15")
+"""The supported versions. The last one lacks the wheels of some dependencies."""
 
 
 def main(arguments: list[str]) -> None:
@@ -140,22 +139,10 @@ def print_help() -> None:
 
 
 def run_with_newer_python() -> NoReturn:
-    newer = find_program(*PYTHONS_WITH_WHEELS, "python3.15")
+    newer = find_program(*PYTHONS)
     if newer:
         execute([newer, *sys.argv])
     sys.exit(f"run.py: Python 3.11 or newer is required; this is {sys.version.split()[0]} ({sys.executable})")
-
-
-def require_orjson_compilers() -> None:
-    """Return if orjson can be compiled. Otherwise, start over with a Python that has its wheel, or exit."""
-    if find_program("cargo") and find_program("cc"):
-        log(f"{ORJSON_PROBLEM}; compiling it can take a few minutes")
-        return
-    other = find_program(*PYTHONS_WITH_WHEELS)
-    if other:
-        log(f"using {other}, because {ORJSON_PROBLEM}")
-        execute([other, *sys.argv])
-    sys.exit(f"run.py: {ORJSON_PROBLEM}. {ORJSON_REMEDY}")
 
 
 def execute(command: list[str]) -> NoReturn:
@@ -176,8 +163,6 @@ def ensure_dependencies(group: str) -> None:
             return  # Another process installed it while this one was waiting.
         wanted = compute_fingerprint()
         has_runtime = is_installed("runtime", wanted)
-        if must_compile_orjson() and not has_runtime:
-            require_orjson_compilers()
         installer = create_installer()  # This exits if there is neither pip nor uv, so it must precede the deletion.
         if not has_runtime and can_use_venv("runtime"):
             log(
@@ -226,12 +211,7 @@ def fill_venv(installer: Installer, group: str) -> None:
     """Install a lock file and the clone into the empty .run-venv, or exit with an explanation."""
     if not can_use_cel_wheels():
         log("this Python cannot use the CEL library, so CEL rules are refused; see docs/reference/platforms.md")
-    try:
-        installer.install_locked(entry for _, entry in select_entries(group))
-    except SystemExit as error:
-        if must_compile_orjson():  # A distribution's own Rust can be too old for it.
-            sys.exit(f"{error}\nrun.py: a possible cause is that {ORJSON_PROBLEM}. {ORJSON_REMEDY}")
-        raise
+    installer.install_locked(entry for _, entry in select_entries(group))
     installer.install_editable(CLONE)
 
 
@@ -358,12 +338,6 @@ def can_use_cel_wheels() -> bool:
     if is_musl or sys.maxsize < 2**32 or sysconfig.get_config_var("Py_GIL_DISABLED") or sys.version_info >= (3, 15):
         return False
     return sysconfig.get_platform().startswith(("linux-x86_64", "linux-aarch64", "macosx-", "win-amd64"))
-
-
-def must_compile_orjson() -> bool:
-    """Return whether this system's glibc is older than orjson's wheels for this Python require."""
-    libc, version = platform.libc_ver()
-    return sys.version_info >= (3, 15) and libc == "glibc" and tuple(map(int, re.findall(r"\d+", version))) < (2, 39)
 
 
 def log(text: str) -> None:

@@ -33,7 +33,6 @@ def clone(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.setattr(run, "CLONE", str(tmp_path))
     monkeypatch.setattr(run, "VENV", str(tmp_path / Path(run.VENV).name))
     monkeypatch.setattr(run, "PYTHON", str(tmp_path / Path(run.PYTHON).relative_to(CLONE)))
-    monkeypatch.setattr(run, "must_compile_orjson", lambda: False)
     shutil.copy(CLONE / "pyproject.toml", tmp_path)
     (tmp_path / "kube32_sim").mkdir()
     shutil.copy(CLONE / "kube32_sim/version.py", tmp_path / "kube32_sim")
@@ -162,6 +161,12 @@ def remove_pip_and_uv(clone: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PATH", str(clone))
 
 
+def write_programs(directory: Path, exit_codes: dict[str, int]) -> None:
+    for name, code in exit_codes.items():
+        (directory / name).write_text(f"#!/bin/sh\nexit {code}\n")
+        (directory / name).chmod(0o755)
+
+
 def test_python_without_pip_or_uv_gets_one_line_and_succeeds_once_uv_is_installed(
     clone: Path, installed: list[str], monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -243,74 +248,6 @@ def test_cel_is_installed_where_it_has_a_wheel(version: tuple[int, int], platfor
         monkeypatch.setattr(sys, "version_info", version)
         can_use = run.can_use_cel_wheels()
     assert can_use == expected
-
-
-@pytest.mark.parametrize(
-    ("version", "libc", "expected"),
-    [
-        ((3, 15), ("glibc", "2.36"), True),
-        ((3, 15), ("glibc", "2.39"), False),
-        ((3, 15), ("", ""), False),
-        ((3, 14), ("glibc", "2.36"), False),
-    ],
-)
-def test_orjson_is_compiled_only_for_a_new_python_with_an_old_glibc(
-    version: tuple[int, int], libc: tuple[str, str], expected: bool
-) -> None:
-    with pytest.MonkeyPatch.context() as monkeypatch:  # Pytest itself must not see the other version.
-        monkeypatch.setattr("platform.libc_ver", lambda: libc)
-        monkeypatch.setattr(sys, "version_info", version)
-        must_compile = run.must_compile_orjson()
-    assert must_compile == expected
-
-
-@pytest.fixture
-def without_orjson_wheel(clone: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Leave only the clone on `PATH`, and exit with the command that would replace this process."""
-    monkeypatch.setattr(run, "must_compile_orjson", lambda: True)
-    monkeypatch.setattr(run, "execute", sys.exit)
-    monkeypatch.setenv("PATH", str(clone))
-
-
-def write_programs(directory: Path, exit_codes: dict[str, int]) -> None:
-    for name, code in exit_codes.items():
-        (directory / name).write_text(f"#!/bin/sh\nexit {code}\n")
-        (directory / name).chmod(0o755)
-
-
-@pytest.mark.usefixtures("without_orjson_wheel")
-def test_python_that_cannot_compile_orjson_starts_another_that_works(clone: Path, installed: list[str]) -> None:
-    write_programs(clone, {"cc": 0, "python3.14": 127, "python3.11": 0})
-    with pytest.raises(SystemExit) as restart:
-        run.ensure_dependencies("runtime")
-    assert restart.value.code == [str(clone / "python3.11"), *sys.argv]
-    assert installed == []
-
-
-@pytest.mark.usefixtures("without_orjson_wheel")
-@pytest.mark.parametrize("compilers", [{"cc": 0}, {"cargo": 0}, {"cc": 0, "cargo": 1}])
-def test_only_python_that_cannot_compile_orjson_gives_the_remedy(
-    compilers: dict[str, int], clone: Path, installed: list[str]
-) -> None:
-    write_programs(clone, {"python3.15": 0, **compilers})
-    with pytest.raises(SystemExit, match=r"Use Python 3\.11 to 3\.14, or install"):
-        run.ensure_dependencies("runtime")
-    assert installed == []
-
-
-@pytest.mark.usefixtures("without_orjson_wheel")
-def test_python_that_can_compile_orjson_is_kept(clone: Path, installed: list[str]) -> None:
-    write_programs(clone, {"cc": 0, "cargo": 0, "python3.11": 0})
-    run.ensure_dependencies("runtime")
-    assert installed == ["new", "runtime", "project"]
-
-
-@pytest.mark.usefixtures("without_orjson_wheel", "installed")
-def test_failure_to_compile_orjson_gives_the_remedy(clone: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    write_programs(clone, {"cc": 0, "cargo": 0})
-    monkeypatch.setattr(Installer, "install_locked", lambda self, entries: sys.exit("the installation failed"))
-    with pytest.raises(SystemExit, match=r"the installation failed\n.*Use Python 3\.11 to 3\.14, or install"):
-        run.ensure_dependencies("runtime")
 
 
 @pytest.mark.parametrize("group", ["runtime", "dev"])
