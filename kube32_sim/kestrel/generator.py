@@ -17,6 +17,13 @@ _SEED_MULTIPLIER = 2862933555777941757
 _SEED_INCREMENT = 3037000493
 _MULTIPLIER = 6364136223846793005
 _INCREMENT = 1442695040888963407
+# The topologies of a group's affinity and anti-affinity to itself. The groups take turns through these.
+_TOPOLOGIES = (
+    ((), ()),  # no constraint
+    ((), (ZONE,)),  # at most one pod in a zone
+    ((), (NODE,)),  # at most one pod on a node
+    ((ZONE,), ()),  # all pods in one zone
+)
 
 
 class InvalidParamsError(ValueError):
@@ -111,9 +118,12 @@ class GroupTerms:
         terms = self._cache.get(group)
         if terms is None:
             labels = (("app", f"{self._prefix}-g{group}"),)
-            anti = {1: (Term(labels, ZONE),), 2: (Term(labels, NODE),)}.get(group % 4, ())
-            affinity = (Term(labels, ZONE),) if group % 4 == 3 else ()
-            terms = self._cache[group] = (labels, affinity, anti)
+            affinity, anti_affinity = _TOPOLOGIES[group % len(_TOPOLOGIES)]
+            terms = self._cache[group] = (
+                labels,
+                tuple(Term(labels, topology) for topology in affinity),
+                tuple(Term(labels, topology) for topology in anti_affinity),
+            )
         return terms
 
 

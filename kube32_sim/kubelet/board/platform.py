@@ -67,7 +67,7 @@ class BoardPlatform(Platform):
         if context.state.is_running and self._node_type.chip is not None:
             await try_call(context.clock, FirmwareUpdater(context).sync, f"updating the firmware of {context.name}")
             if self._rules.loads_modules and self._rules.firmware.sets_overhead:
-                restore = partial(_restore_card_overhead, context, self._node_type.chip)
+                restore = partial(_charge_card_modules, context, self._node_type.chip)
                 await try_call(context.clock, restore, f"reading the card of {context.name}")
 
     async def after_pods(self, context: NodeContext) -> None:
@@ -134,14 +134,18 @@ class BoardPlatform(Platform):
             context.pods.set_grant(worker, context.pods.ledger.restore(worker.pod))
 
 
-async def _restore_card_overhead(context: NodeContext, chip: Chip) -> None:
-    """Add their modules on the card to the grants of restored pods, which were computed from the specs alone."""
+async def _charge_card_modules(context: NodeContext, chip: Chip) -> None:
+    """Reserve memory for the modules that restored pods have loaded from the board's SD card.
+
+    After a restart, each pod's grant is computed from its spec, which does not tell the size of such a module.
+    """
     restored = [worker for worker in context.pods if worker.entry.needs_resume]
     for worker in restored:
         if find_module_source(worker.pod).kind != "card":
             continue
         loaded = await load_module(context.client, worker.pod, context.name, chip)
-        if worker in context.pods and worker.entry.grant is not None:
-            context.pods.set_grant(worker, None)  # The new grant needs the same pins.
+        has_ended_meanwhile = worker not in context.pods or worker.entry.grant is None
+        if not has_ended_meanwhile:
+            context.pods.set_grant(worker, None)  # Release the old grant first, because the new one has the same pins.
             pod = admission.with_card_overhead(worker.pod, loaded.card_module_size)
             context.pods.set_grant(worker, context.pods.ledger.restore(pod))

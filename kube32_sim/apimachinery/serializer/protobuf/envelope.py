@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery.serializer.negotiation import PROTOBUF
 from kube32_sim.apimachinery.serializer.protobuf.messages import RUNTIME, get_message_class
@@ -11,8 +11,16 @@ PREFIX = b"k8s\0"
 _UNKNOWN = f"{RUNTIME}.Unknown"
 
 
-def unwrap(data: bytes) -> tuple[str, str, bytes]:
-    """Return (apiVersion, kind, payload). Raise ValueError or DecodeError if the envelope is invalid."""
+class Envelope(NamedTuple):
+    """An encoded object, with the type that is needed to decode it."""
+
+    api_version: str
+    kind: str
+    payload: bytes
+
+
+def unwrap(data: bytes) -> Envelope:
+    """Open the envelope of a body. Raise ValueError or DecodeError if it is invalid."""
     if not data:
         raise ValueError("empty data")
     if not data.startswith(PREFIX):
@@ -20,9 +28,11 @@ def unwrap(data: bytes) -> tuple[str, str, bytes]:
     if len(data) == len(PREFIX):
         raise ValueError("empty body")
     unknown: Any = get_message_class(_UNKNOWN).FromString(data[len(PREFIX) :])
-    if unknown.f3 or unknown.f4 not in ("", PROTOBUF):
-        raise ValueError(f"unsupported content in the protobuf envelope: type {unknown.f4!r}, encoding {unknown.f3!r}")
-    return unknown.f1.f1, unknown.f1.f2, unknown.f2
+    # Our message classes name each field after its number.
+    type_meta, payload, encoding, content_type = unknown.f1, unknown.f2, unknown.f3, unknown.f4
+    if encoding or content_type not in ("", PROTOBUF):
+        raise ValueError(f"unsupported content in the protobuf envelope: type {content_type!r}, encoding {encoding!r}")
+    return Envelope(api_version=type_meta.f1, kind=type_meta.f2, payload=payload)
 
 
 def wrap(api_version: str, kind: str, data: bytes) -> bytes:

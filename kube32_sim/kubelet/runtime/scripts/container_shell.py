@@ -300,8 +300,12 @@ async def forward_input(streams: ProcessStreams, scheduled: ScheduledSession, *,
     try:
         while data := await streams.read_stdin():
             pending = memoryview(data)
-            while pending := pending[session.write_input(bytes(pending[: session.input_space + 1])) :]:
-                await scheduled.wait_for_turn_end()
+            while pending:
+                # Offer a byte more than fits, so that a full session that has finished still discards the input.
+                accepted = session.write_input(bytes(pending[: session.input_space + 1]))
+                pending = pending[accepted:]
+                if pending:
+                    await scheduled.wait_for_turn_end()
     finally:
         if close:
             session.close_input()
