@@ -170,7 +170,6 @@ def _strip_schema(resource_type: ResourceType) -> ResourceType:
     """
     if resource_type.custom is None and resource_type.strategy is not None:
         return resource_type
-    # A late import saves about 10 ms for the command-line clients.
     from kube32_sim.apimachinery.strategy import Strategy
 
     return replace(resource_type, custom=None, converter=None, columns=None, strategy=Strategy())

@@ -74,7 +74,6 @@ def parse_request(encoded: str) -> CertificateSigningRequest:
     """Parse and verify the base64 `spec.request` of a CertificateSigningRequest. Raise ValueError if it is invalid."""
     if not any(block["type"] == "CERTIFICATE REQUEST" for block in _find_pem_blocks(encoded)):
         raise ValueError("PEM block type must be CERTIFICATE REQUEST")
-    # A late import saves about 40 ms for clusters without CertificateSigningRequests.
     from cryptography import exceptions, x509
 
     try:
@@ -137,7 +136,7 @@ def _find_pem_blocks(encoded: str) -> list[re.Match[str]]:
 
 def _find_certificate_error(encoded: str) -> str | None:
     """Return the reason why base64 data is not a list of PEM certificates, or None if it is one."""
-    from cryptography import x509  # Clusters without CertificateSigningRequests start faster without it.
+    from cryptography import x509
 
     blocks = _find_pem_blocks(encoded)
     for block in blocks:

@@ -74,7 +74,6 @@ def is_stderr_tty() -> bool:
 
 
 def _create_progress() -> Progress:
-    # A late import saves about 40 ms for commands that show no progress bar.
     from rich.console import Console
     from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeRemainingColumn
 

@@ -60,7 +60,6 @@ async def ensure_ca(store: Store, now: float) -> CertificateAuthority:
     A CA certificate that would expire before a new server certificate is reissued with the same key. `now` must be real
     Unix time, because clients validate certificates against their own clocks.
     """
-    # A late import saves about 50 ms for servers without TLS.
     from kube32_sim.apiserver.server import certificate_authority
 
     key = await store.get_or_create_private("authority", certificate_authority.generate_key)

@@ -13,7 +13,6 @@ def load_faults(options: ServeOptions, registry: Registry) -> FaultScenarioResou
     """Create the FaultScenario resource and load `--faults`, if set. Raise OptionError if the file is invalid."""
     faults = FaultScenarioResource(registry.clock, registry.table)
     if options.faults is not None:
-        # A late import saves about 6 ms for clusters without API faults.
         from kube32_sim.features.faults.scenario import decode_scenario, format_error
 
         try:

@@ -72,7 +72,6 @@ def build_in_process_api(
     if isinstance(scheduler, BoardScheduler):
         pod_binding = PodBindingHook(store, scheduler, record_creation_event, state.clock.crashes)
     if isinstance(scheduler, KestrelScheduler):
-        # Import this only for Kestrel, so that clusters with another scheduler start faster.
         from kube32_sim.features.boards.kestrel_warnings import KestrelWarningHook
 
         extra_hooks = [KestrelWarningHook(scheduler.cache, upstream=options.profile_choice.is_upstream), *extra_hooks]

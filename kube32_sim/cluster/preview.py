@@ -246,14 +246,12 @@ class _ScopedControllerManager(ControllerManager):
 
 
 def _create_daemon_set_controller(context: ControllerContext) -> Controller:
-    # Import this controller late, because most previews do not need it and start faster without it.
     from kube32_controllers.upstream.daemonset.controller import DaemonSetController
 
     return DaemonSetController()
 
 
 def _create_autoscaler(context: ControllerContext) -> Controller:
-    # Import this controller late, because most previews do not need it and start faster without it.
     from kube32_controllers.upstream.autoscaler.controller import AutoscalerController
 
     # Without metrics, an autoscaler only enforces its bounds. The default usage would make it scale to its minimum.

@@ -60,14 +60,12 @@ async def open_store(
                 "--store etcd:// needs the etcd extra, which is not available on Windows arm64; in the clone of "
                 "kube32-sim, install it with: pip install '.[etcd]'"
             )
-        # A late import saves about 60 ms for the other storage backends.
         from kube32_sim.storage.etcd.connection import TlsConfig
         from kube32_sim.storage.etcd.store import EtcdStore
 
         access = config.tls
         tls = TlsConfig(access.etcd_cafile, access.etcd_certfile, access.etcd_keyfile) if access.etcd_cafile else None
         return await EtcdStore.open(table, clock, config.endpoints, config.prefix, tls=tls, **history)
-    # A late import saves about 8 ms for the other storage backends.
     from kube32_sim.storage.sqlite.store import SqliteStore
 
     return SqliteStore(config.path, table, clock, check, **history)
@@ -148,7 +146,6 @@ def to_startup_error(error: StoreUnavailableError, config: StoreConfig) -> Store
     """Convert a write failure during startup into an error for the user."""
     if config.kind != "sqlite":
         return StoreError(error.message)
-    # A late import saves about 7 ms for the other storage backends.
     from kube32_sim.storage.sqlite.journal import RETRY_HINT
 
     return StoreError(f"--store: {error.message.removesuffix(RETRY_HINT)}; free up disk space or use another file")

@@ -19,7 +19,6 @@ __all__ = ["run"]
 def __getattr__(name: str) -> Any:
     """Import `run` lazily, because the live scheduler does not need it."""
     if name == "run":
-        # A late import saves about 9 ms for callers that need only the scheduling core.
         from kube32_sim.kestrel.operations import run
 
         return run

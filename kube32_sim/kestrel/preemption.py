@@ -83,7 +83,6 @@ class PreemptionEvaluator:
         """Return lower bounds on the cost of the candidate nodes, in ascending order."""
         columns = self._picker.get_columns(pod.spec.request)
         if columns is not None and self._candidates is None:
-            # A late import saves about 100 ms for clusters that are too small to need NumPy.
             from kube32_sim.kestrel.candidates import CandidateIndex
 
             self._candidates = CandidateIndex(self._bindings, columns)

@@ -172,7 +172,6 @@ class NodePicker:
             self.record_scan_cost(saving)
             if self._avoidable_work < NUMPY_IMPORT_THRESHOLD and not (saving and is_numpy_loaded()):
                 return None
-            # A late import saves about 100 ms for clusters that are too small to need NumPy.
             from kube32_sim.kestrel.columns import NodeColumns
 
             self._columns = NodeColumns(self._table)

@@ -12,7 +12,6 @@ def select_platform(node_type: NodeType, rules: KubeletRules = DEFAULT_KUBELET_R
     """Return the platform of a node type, under a profile's kubelet rules."""
     if node_type.reports_free_resources:
         return BoardPlatform(node_type, rules)
-    # A late import saves about 15 ms for the default cluster, which has only boards.
     from kube32_sim.kubelet.linux.platform import LinuxPlatform
 
     return LinuxPlatform(node_type, rules)

@@ -21,12 +21,10 @@ log = logging.getLogger(__name__)
 def load_algorithm(name: str) -> type[SchedulingAlgorithm]:
     """Return the algorithm for a validated `--scheduler-profile` value. Only that one is imported, to start faster."""
     if name == "kubernetes":
-        # A late import saves about 7 ms for clusters with another scheduler.
         from kube32_sim.scheduler.kubernetes.algorithm import KubernetesAlgorithm
 
         return KubernetesAlgorithm
     if name == "kestrel":
-        # A late import saves about 6 ms for clusters with another scheduler.
         from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
 
         return KestrelAlgorithm
@@ -42,7 +40,6 @@ def create_algorithm(
         if name == "kestrel":
             return create(firmware, strict=strict)
         return create() if name == "kubernetes" else create(firmware)
-    # A late import saves about 7 ms for clusters with another scheduler.
     from kube32_sim.scheduler.kubernetes.algorithm import KubernetesAlgorithm
 
     config = load_scheduler_config(document)
@@ -53,7 +50,6 @@ def create_algorithm(
 
 def load_scheduler_config(document: ConfigDocument) -> SchedulerConfig:
     """Parse a `--scheduler-config`. Raise OptionError, with the file, field and reason, if it is invalid."""
-    # A late import saves about 5 ms for clusters with another scheduler.
     from kube32_sim.scheduler.kubernetes.config import parse_scheduler_config
     from kube32_sim.scheduler.kubernetes.config_schema import ConfigError
 

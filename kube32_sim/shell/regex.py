@@ -70,7 +70,6 @@ class Regex:
 
 @lru_cache(maxsize=64)
 def _compile(expression: str, ignores_case: bool) -> Any:
-    # A late import saves about 7 ms for scripts without regular expressions.
     import re2
 
     options = re2.Options()

@@ -32,8 +32,6 @@ class Output(NamedTuple):
 
 
 def _load_programs() -> Mapping[str, Program]:
-    # Import the language and the utilities only when they are needed. That takes 50 ms, and many clusters run no
-    # script.
     from kube32_sim.shell.programs import PROGRAMS
 
     return PROGRAMS

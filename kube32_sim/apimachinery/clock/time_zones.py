@@ -11,7 +11,6 @@ _DEFAULT_NAMES = ("", "Local", "UTC")
 
 
 def _read_tzdata(path: str) -> bytes:
-    # Import this late, so that clusters that use no time zones start faster.
     from importlib.resources import files
 
     return read_real_file(str(files("tzdata").joinpath(path)))
@@ -34,7 +33,6 @@ def load_time_zone(name: str) -> tzinfo:
         return UTC
     if not is_known_time_zone(name):
         raise ValueError(f"unknown time zone {name}")
-    # Import this late, so that clusters that use no time zones start faster.
     from zoneinfo import ZoneInfo
 
     return ZoneInfo.from_file(BytesIO(_read_tzdata(f"zoneinfo/{name}")))

@@ -202,7 +202,6 @@ def negotiate(
 
 def supports_protobuf(resource_type: ResourceType) -> bool:
     """Return whether a resource type has a protobuf encoding. Only built-in Kubernetes types do."""
-    # A late import saves about 4 ms for clusters whose clients use no protobuf.
     from kube32_sim.apimachinery.serializer.protobuf.messages import find_message_name
 
     return (

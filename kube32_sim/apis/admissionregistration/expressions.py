@@ -163,7 +163,6 @@ class Expression(NamedTuple):
 @cache
 def get_runtime_environment() -> Environment:
     """Return the environment for evaluating mutations, in which all variables are `dyn`."""
-    # A late import saves about 80 ms for clusters that evaluate no CEL.
     from kube32_sim.apis.cel.environment import Environment
 
     return Environment(dict.fromkeys((*_BASE_VARIABLES, *_PARAMS, *_AUTHORIZER, VARIABLES), DYN))
@@ -172,7 +171,6 @@ def get_runtime_environment() -> Environment:
 @cache
 def _build_checker_environment(params: bool, authorizer: bool) -> Environment:
     """Return the base environment for type checking. It does not declare a policy's `variables`."""
-    # A late import saves about 80 ms for clusters that evaluate no CEL.
     from kube32_sim.apis.cel.environment import Environment
 
     return Environment(_BASE_VARIABLES | (_PARAMS if params else {}) | (_AUTHORIZER if authorizer else {}))
@@ -221,7 +219,6 @@ class ExpressionCompiler:
         if returns and kind not in returns:
             message = restore_type_names(_format_wrong_type_message(returns, kind), literals)
             return Expression(source, kind, None, message)
-        # A late import saves about 80 ms for clusters that evaluate no CEL.
         from kube32_sim.apis.cel.environment import Program
 
         program = Program(get_runtime_environment() if patch else environment, literals.evaluated, kind)

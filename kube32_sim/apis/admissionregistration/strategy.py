@@ -51,7 +51,6 @@ class WebhookConfigurationStrategy(Strategy):
             set_webhook_defaults(webhook, mutating=self.mutating)
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
-        # A late import saves about 8 ms for clusters without webhooks or policies.
         from kube32_sim.apis.admissionregistration.webhook_validation import validate_webhooks
 
         return validate_webhooks(obj)
@@ -78,14 +77,12 @@ class AdmissionPolicyStrategy(SpecStrategy):
         return self._validate(obj, old, context)
 
     def _validate(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[FieldError]:
-        # A late import saves about 9 ms for clusters without webhooks or policies.
         from kube32_sim.apis.admissionregistration import policy_validation as policies
 
         errors = policies.validate_mutating_policy(obj) if self.mutating else policies.validate_policy(obj)
         return errors or permissions.authorize_policy(obj, old, context)
 
     def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
-        # A late import saves about 9 ms for clusters without webhooks or policies.
         from kube32_sim.apis.admissionregistration.policy_validation import validate_policy_status
 
         return validate_policy_status(obj.get("status") or {})
@@ -103,7 +100,6 @@ class AdmissionPolicyBindingStrategy(SpecStrategy):
         set_match_resources_defaults(spec.get("matchResources"))
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
-        # A late import saves about 9 ms for clusters without webhooks or policies.
         from kube32_sim.apis.admissionregistration.policy_validation import validate_policy_binding
 
         errors = validate_policy_binding(obj["spec"], validating=not self.mutating)

@@ -60,19 +60,16 @@ class CustomResourceDefinitionStrategy(ConditionalUpdateStrategy):
             obj["status"] = status | {"storedVersions": [*stored, storage]}
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
-        # A late import saves about 30 ms for clusters without CRDs.
         from kube32_sim.apis.apiextensions.validation import validate_crd
 
         return validate_crd(obj)
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
-        # A late import saves about 30 ms for clusters without CRDs.
         from kube32_sim.apis.apiextensions.validation import validate_crd_update
 
         return validate_crd_update(obj, old)
 
     def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
-        # A late import saves about 30 ms for clusters without CRDs.
         from kube32_sim.apis.apiextensions.validation import validate_crd_status
 
         return validate_crd_status(obj)
@@ -87,7 +84,6 @@ class CustomResourceDefinitionStrategy(ConditionalUpdateStrategy):
         return (FINALIZER,)
 
     def get_warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
-        # A late import saves about 30 ms for clusters without CRDs.
         from kube32_sim.apis.apiextensions.validation.schemas import get_unknown_format_warnings
 
         return get_unknown_format_warnings(obj["spec"], old["spec"] if old else None)

@@ -92,7 +92,6 @@ class CustomVersion:
         """The schema's CEL rules, or None if it has none."""
         if b'"x-kubernetes-validations":' not in orjson.dumps(self._raw):
             return None
-        # A late import saves about 70 ms for CRDs without CEL rules.
         from kube32_sim.apis.cel.rules import SchemaRules
 
         return SchemaRules(self._raw)

@@ -175,7 +175,6 @@ def _validate_toleration(toleration: JsonObject, path: str) -> list[FieldError]:
 
 
 def _validate_selector(selector: JsonObject, path: str) -> list[FieldError]:
-    # A late import saves about 90 ms for clusters that evaluate no CEL.
     from kube32_sim.apis.resource.expressions import validate_device_expression
 
     if "cel" not in selector:

@@ -76,7 +76,6 @@ class X509Authenticator:
 @lru_cache(maxsize=4096)
 def _parse_identity(certificate: bytes) -> _CertificateIdentity:
     """Extract the user and validity period from a DER-encoded certificate."""
-    # A late import saves about 50 ms for servers without TLS.
     from cryptography import x509
     from cryptography.hazmat.primitives.hashes import SHA256
     from cryptography.x509.oid import NameOID, ObjectIdentifier

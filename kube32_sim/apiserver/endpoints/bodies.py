@@ -148,7 +148,6 @@ def _read_yaml(data: bytes) -> _ParsedBody:
 
 
 def _read_protobuf(data: bytes, type_meta: tuple[str, str]) -> _ParsedBody:
-    # A late import saves about 4 ms for clusters whose clients use no protobuf.
     from kube32_sim.apimachinery.serializer import protobuf
 
     api_version, kind, value = protobuf.decode(data, type_meta)

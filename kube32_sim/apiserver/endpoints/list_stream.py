@@ -140,7 +140,6 @@ def _take_chunk(fragments: Iterator[bytes]) -> bytes:
 
 async def _encode_protobuf_chunks(lazy_list: LazyList, item_size: int) -> AsyncIterator[bytes]:
     """Yield a list as protobuf. All items are encoded first because the message starts with its length."""
-    # A late import saves about 3 ms for clusters whose clients use no protobuf.
     from kube32_sim.apimachinery.serializer.protobuf.list_encoder import ListEncoder
 
     writer = ListEncoder(orjson.loads(lazy_list.head))

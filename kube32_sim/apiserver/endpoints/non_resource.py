@@ -114,7 +114,6 @@ class NonResourceHandler:
 
     @cached_property
     def _openapi_handler(self) -> OpenAPIHandler:
-        # A late import saves about 9 ms for clusters whose clients read no OpenAPI.
         from kube32_sim.apiserver.endpoints.openapi import OpenAPIHandler
 
         return OpenAPIHandler(self._table, self._definitions)

@@ -46,7 +46,6 @@ def transcode(body: bytes, encoding: str) -> bytes:
 
 
 def to_protobuf(obj: JsonObject) -> bytes:
-    # A late import saves about 4 ms for clusters whose clients use no protobuf.
     from kube32_sim.apimachinery.serializer import protobuf
 
     return protobuf.encode(obj.get("apiVersion", ""), obj["kind"], obj)
@@ -54,7 +53,6 @@ def to_protobuf(obj: JsonObject) -> bytes:
 
 def encode_protobuf_frame(kind: str, obj: bytes) -> bytes:
     """Encode a watch event as protobuf, given the JSON of its object."""
-    # A late import saves about 4 ms for clusters whose clients use no protobuf.
     from kube32_sim.apimachinery.serializer import protobuf
 
     return protobuf.encode_event(kind, to_protobuf(orjson.loads(obj)))

@@ -63,14 +63,12 @@ class MetricsCollector:
 
     def render_text(self) -> str:
         """Render the cluster's metrics in the Prometheus text format."""
-        # A late import saves about 20 ms for clusters whose metrics nobody reads.
         from prometheus_client import generate_latest
 
         return generate_latest(self._registry).decode()
 
     @cached_property
     def _registry(self) -> CollectorRegistry:
-        # A late import saves about 20 ms for clusters whose metrics nobody reads.
         from prometheus_client import CollectorRegistry
 
         registry = CollectorRegistry()
@@ -217,7 +215,6 @@ def _collect_procfs() -> Iterator[Metric]:
 
 def build_family(name: str, kind: str, help_text: str, samples: Iterable[tuple[dict[str, str], float]]) -> Metric:
     """Build a counter or gauge family from (labels, value) pairs."""
-    # A late import saves about 20 ms for clusters whose metrics nobody reads.
     from prometheus_client import Metric
 
     metric = Metric(name.removesuffix("_total"), help_text, kind)
@@ -228,7 +225,6 @@ def build_family(name: str, kind: str, help_text: str, samples: Iterable[tuple[d
 
 def build_histograms(name: str, help_text: str, samples: Iterable[tuple[dict[str, str], Histogram]]) -> Metric:
     """Build a histogram family from (labels, histogram) pairs that share the same label names."""
-    # A late import saves about 30 ms for clusters whose metrics nobody reads.
     from prometheus_client.core import HistogramMetricFamily
 
     series = list(samples)

@@ -267,7 +267,6 @@ class CRDController:
     def _register_types(self, stored: StoredObject) -> None:
         """Replace a CRD's resource types in the table and migrate its stored objects, if the CRD has changed."""
         crd = stored.get_object()
-        # A late import saves about 20 ms for clusters without CRDs.
         from kube32_sim.apis.apiextensions.resource_types import build_resource_types
         from kube32_sim.apis.apiextensions.version import CrdState
 
@@ -279,7 +278,6 @@ class CRDController:
             self._table.remove(resource_type)
         new_types = build_resource_types(crd, served.type)
         if (crd["spec"].get("conversion") or {}).get("strategy") == "Webhook":
-            # A late import saves about 20 ms for clusters without CRDs.
             from kube32_sim.apiserver.registry.conversion_webhook import ConversionWebhook
 
             config = crd["spec"]["conversion"]["webhook"]

@@ -101,7 +101,6 @@ class _PolicySource:
         return policies
 
     def _load_bound_policies(self) -> _BoundPolicies:
-        # A late import saves about 10 ms for clusters without admission policies.
         from kube32_sim.apiserver.admission.policy.compiled import Binding, compile_binding
 
         old_cache = self._compiled
@@ -138,14 +137,12 @@ class _PolicySource:
 
 
 def _compile_validating(obj: JsonObject) -> Policy:
-    # A late import saves about 20 ms for clusters without admission policies.
     from kube32_sim.apiserver.admission.policy.validating import compile_validating
 
     return compile_validating(obj)
 
 
 def _compile_mutating(obj: JsonObject) -> Policy:
-    # A late import saves about 40 ms for clusters without admission policies.
     from kube32_sim.apiserver.admission.policy.mutating import compile_mutating
 
     return compile_mutating(obj)
@@ -175,7 +172,6 @@ class StorePolicyDispatcher:
         if request.operation != DELETE:
             bound = self._find_for_request(self._mutating, request)
             if bound:
-                # A late import saves about 40 ms for clusters without admission policies.
                 from kube32_sim.apiserver.admission.policy.mutating import mutate
 
                 mutate(bound, request, self._equivalents, self._authorizer, reinvocation=reinvocation)
@@ -184,7 +180,6 @@ class StorePolicyDispatcher:
         bound = self._find_for_request(self._validating, request)
         if not bound:
             return
-        # A late import saves about 20 ms for clusters without admission policies.
         from kube32_sim.apiserver.admission.policy.validating import validate
 
         validate(bound, request, self._equivalents, self._authorizer)
@@ -228,7 +223,6 @@ def create_status_updater(registry: Registry) -> Callable[[StoredObject], Awaita
         generation = current.get_object()["metadata"].get("generation")
         if (current.get_object().get("status") or {}).get("observedGeneration") == generation:
             return
-        # A late import saves about 20 ms for clusters without admission policies.
         from kube32_sim.apiserver.admission.policy.typechecking import collect_type_warnings
 
         request = WriteRequest(

@@ -45,7 +45,6 @@ def create_self_signed_context(
         hosts: Additional hostnames and IP addresses for the certificate.
         authority: The CA that signs the certificate. By default, a new one is generated.
     """
-    # A late import saves about 50 ms for servers without TLS.
     from kube32_sim.apiserver.server.certificate_authority import generate_ca, issue_server_certificate
 
     authority = authority or generate_ca(now)

@@ -130,7 +130,6 @@ def _build_set_scenario_call(parsed: argparse.Namespace) -> ClientCall:
 
 def _load_scenario(file: str) -> JsonObject:
     """Read and validate a FaultScenario file, raising OptionError if it is invalid."""
-    # A late import saves about 6 ms for the actions that need no scenario.
     from kube32_sim.features.faults.scenario import decode_scenario, format_error, parse_spec
 
     try:
@@ -198,7 +197,6 @@ def _render(obj: JsonObject, output: str) -> str:
 
 def _format_effect(rule: JsonObject) -> str:
     """Describe a rule's effect, such as `latency 200ms to 2s`."""
-    # A late import saves about 6 ms for the actions that need no scenario.
     from kube32_sim.features.faults.scenario import parse_spec
 
     effect = parse_spec({"rules": [rule]})[0].rules[0].effect

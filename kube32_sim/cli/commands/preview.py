@@ -133,7 +133,6 @@ def _check_operations_options(parsed: argparse.Namespace) -> None:
 
 def run_operations(parsed: argparse.Namespace) -> int:
     """Run a file of Kestrel operations and print the results. Explain each malformed operation on stderr."""
-    # A late import saves about 20 ms for the other kinds of preview.
     from kube32_sim.kestrel.operations import count_steps, run
 
     operations = read_operations(parsed.operations)

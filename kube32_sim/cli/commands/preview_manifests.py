@@ -54,7 +54,6 @@ async def read_input(parsed: argparse.Namespace) -> tuple[ClusterState, list[Man
         state = add_board_types(state, parsed.board_file)
     # The Nodes of a running simulator and of its snapshots already have kubelets.
     if not state.is_live and not state.server_profile and any(get_runs_as(node) is not None for node in state.nodes):
-        # Import this only for such Nodes, so that previews of an export start faster.
         from kube32_sim.features.preview.source.described_nodes import complete_nodes
 
         state = complete_nodes(state, parsed.nodes, get_firmware(parsed.firmware))
@@ -106,7 +105,6 @@ def _is_count(nodes: str) -> bool:
 
 async def _create_empty_cluster(parsed: argparse.Namespace, manifests: Sequence[Manifest]) -> ClusterState:
     """Return the state of the cluster that `serve` starts with the same `--nodes` and `--profile`."""
-    # A late import saves about 600 ms for previews that need no cluster.
     from kube32_sim.cluster.engine import Engine
 
     only_linux = {kind for _, kind in ServeOptions(nodes=parsed.nodes, board_file=parsed.board_file).boards} == {LINUX}

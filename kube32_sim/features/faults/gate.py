@@ -27,7 +27,6 @@ class FaultMiddleware:
         faults.inject_into_open_streams = self._inject_into_open_streams
 
     def _inject_into_open_streams(self, scenario: ActiveScenario, rules: Sequence[Rule]) -> list[str]:
-        # A late import lets clusters without API faults start faster.
         from kube32_sim.features.faults.middleware import inject_into_open_streams
 
         return inject_into_open_streams(scenario, rules, self._store, self._open_streams)
@@ -41,7 +40,6 @@ class FaultMiddleware:
             scenario = self._faults.active
             if scenario is None:
                 return handler(context, accept)
-            # A late import saves about 8 ms for clusters without API faults.
             from kube32_sim.features.faults.middleware import inject_faults
 
             return inject_faults(scenario, self._store, self._open_streams, context, lambda: handler(context, accept))
@@ -52,7 +50,6 @@ class FaultMiddleware:
         """Implement `NonResourceInterceptor`. This layer may not import aiohttp, so it cannot name the HTTP types."""
         if self._faults.active is None:
             return None
-        # A late import saves about 8 ms for clusters without API faults.
         from kube32_sim.features.faults.middleware import fail_discovery_in_outage
 
         return fail_discovery_in_outage(self._faults.active, request, info, user)

@@ -261,7 +261,6 @@ class FaultScenarioResource:
         return self._write(request, obj)
 
     def _write(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
-        # A late import saves about 8 ms for clusters without API faults.
         from kube32_sim.features.faults.reachability import warn_about_unserved_resources
 
         written = self.set(obj, dry_run=request.dry_run, warn=request.warn)
@@ -336,7 +335,6 @@ class FaultScenarioResource:
         return name
 
     def _parse(self, name: str, spec: JsonObject) -> Scenario:
-        # A late import saves about 8 ms for clusters without API faults.
         from kube32_sim.features.faults.reachability import check_rule
         from kube32_sim.features.faults.scenario import parse_spec
 

@@ -67,7 +67,7 @@ def list_children(pid: int = 0, *, ignored: Set[int] = frozenset()) -> set[int]:
     """Return the IDs of the running children of a process, which by default is this one, other than `ignored`."""
     pid = pid or os.getpid()
     if not IS_LINUX:
-        import psutil  # Import this only when it is needed, so that clusters start faster.
+        import psutil
 
         children = set()
         with suppress(psutil.Error):

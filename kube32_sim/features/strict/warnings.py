@@ -178,7 +178,6 @@ def _describe_ignored_fields(
     ignored = describe_ignored_fields(group_resource, body, rules)
     if not ignored.needs_kestrel or group_resource == NODES:
         return ignored
-    # Import this only for such fields, so that clusters with another scheduler start faster.
     from kube32_sim.features.boards.kestrel_warnings import describe_pods
 
     # A client can ask for a response without the spec, such as a Table.

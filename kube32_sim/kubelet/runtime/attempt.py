@@ -64,7 +64,6 @@ class AttemptRuntime:
     def get_shell(self) -> ContainerShell:
         """Return the container's shell, which is created on first use."""
         if self._shell is None:
-            # Importing the shell takes several milliseconds, and many clusters never run a command.
             from kube32_sim.kubelet.runtime.scripts.container_shell import ContainerShell
 
             self._shell = ContainerShell(self._owner, self.record, self._owner.get_script_runner(), self)
@@ -89,7 +88,6 @@ class AttemptRuntime:
         self._program.start()
 
     def _create_shell_program(self) -> Program:
-        # A late import saves about 30 ms for clusters that run no commands.
         from kube32_sim.kubelet.runtime.scripts.program import ShellProgram
 
         return ShellProgram(self._owner, self.record, self.get_shell(), self)

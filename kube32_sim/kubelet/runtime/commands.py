@@ -48,7 +48,6 @@ def find_sleep_time(command: Sequence[str]) -> float | None:
 
 
 def _names_standard_program(args: Sequence[str]) -> bool:
-    # A late import saves about 30 ms for clusters that run no commands.
     from kube32_sim.shell import is_simulated_program
 
     if args[0] == "test":
@@ -58,7 +57,6 @@ def _names_standard_program(args: Sequence[str]) -> bool:
 
 def find_program_obstacle(spec: JsonObject, program: str) -> str:
     """Return why the first word of a command is not simulated in a container, or "" if the shell may know it."""
-    # A late import saves about 30 ms for clusters that run no commands.
     from kube32_sim.shell import is_never_a_program, is_simulated_program
 
     if is_simulated_program(program) or is_never_a_program(program) or _may_be_provided(spec, program):
@@ -71,7 +69,6 @@ def find_start_error(spec: JsonObject) -> str:
 
     The shell would find that out too, but only after the container had been reported as running.
     """
-    # A late import saves about 30 ms for clusters that run no commands.
     from kube32_sim.shell import is_never_a_program
 
     command = find_command(spec)

@@ -158,7 +158,6 @@ class ContainerRuntime:
 
     def get_script_runner(self) -> ScriptRunner:
         if self._script_runner is None:
-            # Importing the shell takes several milliseconds, and many clusters never run a command.
             from kube32_sim.kubelet.runtime.scripts.runner import ScriptRunner
 
             self._script_runner = ScriptRunner(self.clock)

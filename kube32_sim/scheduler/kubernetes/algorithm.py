@@ -41,7 +41,6 @@ class KubernetesAlgorithm(SchedulingAlgorithm):
 
     @cached_property
     def _evaluator(self) -> CycleEvaluator:
-        # A late import saves about 100 ms for clusters that schedule no pods.
         from kube32_sim.scheduler.kubernetes.evaluator import CycleEvaluator
 
         return CycleEvaluator(self.cache, self.config)

@@ -160,7 +160,6 @@ def _run_pre_filters(cycle: SchedulingCycle, steps: Steps) -> Diagnosis:
     reason = cycle.pod.blocked_reason
     devices = None
     if not reason and cycle.pod.resource_claims and "DynamicResources" in cycle.profile.filters:
-        # A late import saves about 90 ms for clusters without resource claims.
         from kube32_sim.scheduler.kubernetes.plugins.dynamic_resources import DynamicResources
 
         devices = DynamicResources(cycle.snapshot, cycle.pod)

@@ -258,7 +258,6 @@ def _compile_large_pattern(pattern: str) -> _Program:
 
 def _compile(pattern: str, max_memory: int) -> tuple[Any, str]:
     """Return the compiled pattern and "", or None and RE2's error message."""
-    # A late import saves about 7 ms for clusters whose schemas have no patterns.
     import re2
 
     options = re2.Options()

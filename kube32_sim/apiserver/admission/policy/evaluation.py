@@ -115,7 +115,6 @@ class EvaluationContext:
 
     def _bind_authorizer(self) -> None:
         """Bind the `authorizer` variables. This is done lazily because few expressions use them."""
-        # A late import saves about 30 ms for clusters that evaluate no CEL.
         from kube32_sim.apis.cel.functions.authorizer import AuthorizerValue
 
         request = self._request

@@ -57,7 +57,6 @@ class Webhook:
         """The matchConditions, compiled on first use, or None if there are none."""
         if not self.raw_conditions:
             return None
-        # A late import saves about 10 ms for clusters without match conditions.
         from kube32_sim.apiserver.admission.policy.evaluation import MatchConditions
 
         return MatchConditions(self.raw_conditions, fail_open=self.fail_open)

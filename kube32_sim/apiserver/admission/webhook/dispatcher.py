@@ -157,7 +157,6 @@ class StoreWebhookDispatcher:
         resource_type = hook.matcher.find_matching_type(request, hooks.equivalents, self._cluster)
         if resource_type is None or hook.conditions is None:
             return resource_type
-        # A late import saves about 10 ms for clusters without match conditions.
         from kube32_sim.apis.admissionregistration.expressions import ExpressionError
         from kube32_sim.apiserver.admission.policy.evaluation import EvaluationContext
 

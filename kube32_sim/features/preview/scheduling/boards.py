@@ -63,7 +63,6 @@ def copy_nodes_without_pods(
 
 def _copy_node_without_pods(node: JsonObject, pods: Iterable[JsonObject], revision: int, *, strict: bool) -> JsonObject:
     """Return a copy of a node at `revision`, with the requests of `pods` added back to its allocatable."""
-    # A late import saves about 200 ms for previews without boards.
     from kube32_sim.kubelet.board.admission import compute_board_usage
 
     freed = compute_board_usage(pods, find_node_type(node), strict=strict)
@@ -86,7 +85,6 @@ def find_node_type(node: JsonObject) -> NodeType | None:
     """
     if not get_node_type_name(node):
         return None
-    # A late import saves about 20 ms for previews without boards.
     from kube32_sim.kubelet.node_types import detect_node_type
 
     node_type = detect_node_type(node)

@@ -131,7 +131,6 @@ class DryRunScheduler:
     def _get_ledger(self, node: str) -> ResourceLedger | None:
         """Return a node's ledger, which starts with its existing pods, or None if the node admits every pod."""
         if node in self.kubelet_nodes and node not in self._ledgers:
-            # A late import saves about 200 ms for previews without boards.
             from kube32_sim.kubelet.board.admission import get_grant_restore_sort_key
             from kube32_sim.kubelet.platforms import select_platform
 

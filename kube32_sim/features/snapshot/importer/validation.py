@@ -244,7 +244,6 @@ class ImportValidator:
             raise InvalidObjectError(field_errors[:_MAX_ERRORS])
 
     def _register_crd(self, crd: JsonObject) -> None:
-        # A late import saves about 20 ms for clusters without CRDs.
         from kube32_sim.apis.apiextensions.resource_types import build_resource_types
         from kube32_sim.apis.apiextensions.version import CrdState
 

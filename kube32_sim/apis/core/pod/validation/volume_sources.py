@@ -33,7 +33,6 @@ _IQN = r"iqn\.\d{4}-\d{2}\.([[:alnum:]-.]+)(:[^,;*&$|\s]+)$"
 
 
 def _is_iqn(name: str) -> bool:
-    # A late import saves about 10 ms for clusters without iSCSI volumes.
     from kube32_sim.apis.apiextensions.structural.patterns import compile_matcher
 
     return compile_matcher(_IQN)(name)
