@@ -1,13 +1,14 @@
 # A Deployment of three LED blinkers, each of which requests GPIO pins and a little memory. The image is a placeholder:
 # the echo server in kube32's firmware.
 #
-# Try:
-#   kubectl get pods -l app=blinky -o wide          Nodes with more free memory and pins are preferred.
-#   kubectl describe node esp32-node-01             Allocatable shrinks as pods start.
-#   kubectl scale deployment blinky --replicas 40   Pods that do not fit stay Pending.
-#   kubectl get deployment blinky -o wide           The Deployment owns its pods directly, without a ReplicaSet.
-#
-# Forty replicas also take the pins that i2c-scan.yaml needs. Run `kubectl delete deployment blinky` before you apply it.
+# Nodes with more free memory and pins are preferred, and allocatable shrinks as pods start:
+#   kubectl --kubeconfig ~/.kube/kube32-sim get pods -l app=blinky -o wide
+#   kubectl --kubeconfig ~/.kube/kube32-sim describe node esp32-node-01
+# Pods that do not fit stay Pending. The Deployment owns them directly, without a ReplicaSet:
+#   kubectl --kubeconfig ~/.kube/kube32-sim scale deployment blinky --replicas 40
+#   kubectl --kubeconfig ~/.kube/kube32-sim get deployment blinky -o wide
+# Forty replicas also take the pins that i2c-scan.yaml needs, so delete them before you apply it:
+#   kubectl --kubeconfig ~/.kube/kube32-sim delete deployment blinky
 apiVersion: apps/v1
 kind: Deployment
 metadata:

@@ -1,9 +1,10 @@
 # A Job that scans I2C bus 0 twice. In the simulator, annotations set the run time and the logs.
 #
-# Try:
-#   kubectl get job i2c-scan -w                     The pods run one at a time, because each claims the bus.
-#   kubectl get pods -l app=i2c-scan                Completed pods remain but use no memory.
-#   kubectl logs -l app=i2c-scan
+# The pods run one at a time, because each claims the bus:
+#   kubectl --kubeconfig ~/.kube/kube32-sim get job i2c-scan -w
+# Completed pods remain but use no memory:
+#   kubectl --kubeconfig ~/.kube/kube32-sim get pods -l app=i2c-scan
+#   kubectl --kubeconfig ~/.kube/kube32-sim logs -l app=i2c-scan
 #
 # Add sim.kube32.io/exit-code: "1" to make the pods fail until the Job exceeds its backoffLimit.
 apiVersion: batch/v1

@@ -1,11 +1,11 @@
 # An unschedulable pod: it requests 4 MiB of PSRAM on esp32-node-01, which offers about 1.5 MiB.
 #
-# Try:
-#   kubectl get pod oversized-pod                   The pod is Pending.
-#   kubectl get events --field-selector involvedObject.name=oversized-pod
-#                                                   With the two default boards, the event reads:
-#     0/2 nodes are available: 1 Insufficient esp32.io/psram, 1 node(s) didn't match Pod's node affinity/selector.
-#   kubectl describe pod oversized-pod              Repeated attempts increase the count of a single event.
+# The pod is Pending, and repeated attempts increase the count of a single event:
+#   kubectl --kubeconfig ~/.kube/kube32-sim get pod oversized-pod
+#   kubectl --kubeconfig ~/.kube/kube32-sim describe pod oversized-pod
+#   kubectl --kubeconfig ~/.kube/kube32-sim get events --field-selector involvedObject.name=oversized-pod
+# With the two default boards, the event reads:
+#   0/2 nodes are available: 1 Insufficient esp32.io/psram, 1 node(s) didn't match Pod's node affinity/selector.
 #
 # To make the pod fit, start the simulator with --board s31-coreboard.
 # The other examples need the default boards, or --board generic.

@@ -1,16 +1,17 @@
 # A DaemonSet that reads the internal temperature sensor of every ESP32-S3.
 #
-# Try:
-#   kubectl get daemonset sensor                    Each matching node has one pod.
-#   kubectl get pods -l app=sensor -o wide          Each pod selects its node by kubernetes.io/hostname.
-#   kubectl logs -l app=sensor                      In the simulator, the logs come from an annotation.
+# Each matching node has one pod, which selects it by kubernetes.io/hostname:
+#   kubectl --kubeconfig ~/.kube/kube32-sim get daemonset sensor
+#   kubectl --kubeconfig ~/.kube/kube32-sim get pods -l app=sensor -o wide
+# In the simulator, the logs come from an annotation:
+#   kubectl --kubeconfig ~/.kube/kube32-sim logs -l app=sensor
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
   name: sensor
   labels: { app: sensor }
 spec:
-  updateStrategy: { type: RollingUpdate }  # kube32 sets no default, and `kubectl rollout status` needs it.
+  updateStrategy: { type: RollingUpdate }  # kube32 sets no default, and kubectl needs it to follow a rollout.
   selector:
     matchLabels: { app: sensor }
   template:

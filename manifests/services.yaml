@@ -1,10 +1,11 @@
 # Services with named ports. Their Endpoints and EndpointSlices are computed on demand and are read-only.
 #
-# Try:
-#   kubectl get endpoints board-status              Pods use their board's address, so an address can appear repeatedly.
-#   kubectl get endpointslices -l kubernetes.io/service-name=board-status
-#                                                   The port named "status" is resolved to 7000.
-#   kubectl scale deployment blinky --replicas 1    The number of endpoints falls.
+# Pods use their board's address, so an address can appear repeatedly:
+#   kubectl --kubeconfig ~/.kube/kube32-sim get endpoints board-status
+# The port named "status" is resolved to 7000:
+#   kubectl --kubeconfig ~/.kube/kube32-sim get endpointslices -l kubernetes.io/service-name=board-status
+# With fewer pods, the number of endpoints falls:
+#   kubectl --kubeconfig ~/.kube/kube32-sim scale deployment blinky --replicas 1
 ---
 # Selects every pod that has a status page.
 apiVersion: v1

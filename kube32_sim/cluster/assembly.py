@@ -69,6 +69,7 @@ def build_components(
     external_kubelets = ExternalKubelets(state.store, state.clock, warning_log)
     faked_statuses = FakedStatusHook(
         state.store,
+        address=callbacks.address,
         has_local_kubelet=callbacks.has_local_kubelet,
         controllers=profile.controllers,
         own_managers=(CONTROLLER_MANAGER, KUBELET),

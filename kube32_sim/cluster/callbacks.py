@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Protocol, TypeVar
 
 from kube32_sim.features.clock.resource import AdvanceFunc
+from kube32_sim.features.hints.cluster_address import ClusterAddress
 
 if TYPE_CHECKING:
     from kube32_sim.features.why.upcoming import Forecast
@@ -28,6 +29,7 @@ class ClusterCallbacks:
     `is_leader` returns None without leader election. `list_fleet_names` returns the names in `--nodes FILE`.
     """
 
+    address: ClusterAddress
     run_exclusive: ExclusiveRunner
     advance: AdvanceFunc
     is_ready: Callable[[], bool]

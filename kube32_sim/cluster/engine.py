@@ -33,6 +33,7 @@ from kube32_sim.cluster.initial_state import InitialState, copy_state, open_stat
 from kube32_sim.cluster.profile import resolve_profile
 from kube32_sim.cluster.store_factory import record_scheduler, to_startup_error
 from kube32_sim.cluster.stored_nodes import record_node_options, warn_about_dropped_nodes
+from kube32_sim.features.hints.cluster_address import ClusterAddress
 from kube32_sim.features.pacing.advance import advance_clock
 from kube32_sim.features.pacing.programs import OtherPrograms
 from kube32_sim.features.pacing.quiet import DEFAULT_TIMEOUT, settle_with_clients
@@ -63,6 +64,7 @@ class Engine:
         if self.options.board_file is not None:
             self.profile.load_node_types()  # Reject an invalid file before the store is opened.
         self.port = 0
+        self.address = ClusterAddress()
         self.template: Engine | None = None
         self._ready = False
         self._fleet_names: list[str] = []
@@ -107,6 +109,7 @@ class Engine:
             self.profile = resolve_profile(self.options)
         self.loops = ControlLoops(self.options, self.profile, state)
         callbacks = ClusterCallbacks(
+            address=self.address,
             run_exclusive=self.loops.run_exclusive,
             advance=lambda seconds, warn: advance_clock(self.programs, seconds, warn, is_remote=True),
             is_ready=lambda: self._ready,
@@ -209,7 +212,7 @@ class Engine:
         self.url = f"{'https' if self.options.tls else 'http'}://{address}"
         self._components.non_resource_handler.discovery.address = address
         client_url = f"{'http' if context is None else 'https'}://{get_client_host(self.options.host)}:{self.port}"
-        self.access = Access(client_url, self._credentials.token, self._credentials.ca)
+        self.access = self.address.access = Access(client_url, self._credentials.token, self._credentials.ca)
         return server
 
     async def _start_background_work(self, defaults: DefaultObjects) -> None:
@@ -228,7 +231,7 @@ class Engine:
         # This also makes all earlier writes durable, which they must be before a client is told to connect.
         await self.store.persist_time(self.clock.now())
         if self.options.kubeconfig is not None:
-            path = write_kubeconfig(self.options.kubeconfig, self.access)
+            path = self.address.kubeconfig = write_kubeconfig(self.options.kubeconfig, self.access)
             warn_about_missing_namespaces(path, {stored.name for stored in self.store.list(NAMESPACES)})
         self._ready = True
         # Start last, so that a slow startup does not use up simulated time.

@@ -78,14 +78,14 @@ async def _make_edits(
         stored = store.get(NODES.group_resource, name)
         if stored is not None and RUNS_AS in get_annotations(stored.get_object()):
             await client.patch(NODES, "", name, {"metadata": {"annotations": {RUNS_AS: None}}})
-            log_warning(f"node {name} has left --nodes and is switched off; to remove it, use kubectl delete")
+            log_warning(f"node {name} has left --nodes and is switched off; to remove it, delete the Node")
     for name, node in nodes.items():
         stored = store.get(NODES.group_resource, name)
         has_changed = _compute_digest(node) != previous.get(name)
         if stored is None and has_changed:
             await _create(client, node)
         elif stored is None:
-            log_warning(f"node {name} was deleted and stays away; to bring it back, use kubectl apply")
+            log_warning(f"node {name} was deleted and stays away; to bring it back, apply its entry")
         elif has_changed or was_left_switched_off(stored.get_object(), node):
             await _update(client, stored.get_object(), node, profile.load_node_types(), log_warning=log_warning)
 
@@ -109,7 +109,7 @@ async def _update(
     if old_type != new_type and not _is_simulated(current):
         log_warning(
             f"node {name} is not simulated, so its entry in --nodes is ignored; "
-            "rename the entry, or delete the Node and apply the file with kubectl"
+            "rename the entry, or delete the Node and apply the file"
         )
     elif old_type != new_type:
         log_warning(f"node {name} is replaced, because --nodes changes its type from {old_type} to {new_type}")

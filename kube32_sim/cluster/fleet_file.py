@@ -59,7 +59,9 @@ def read_fleet(path: Path, node_types: Mapping[str, NodeType], firmware: Firmwar
 def _build_node(manifest: Manifest, node_types: Mapping[str, NodeType], firmware: Firmware) -> JsonObject:
     title = manifest.display_name
     if (manifest.api_version, manifest.kind) != ("v1", "Node"):
-        raise ManifestError(f"{title}: expected kind Node with apiVersion v1; create other objects with kubectl apply")
+        raise ManifestError(
+            f"{title}: expected kind Node with apiVersion v1; apply other objects once the cluster runs"
+        )
     # Like kubectl, reject a misspelled field. An export may have fields of a newer version, which are dropped.
     if "uid" not in manifest.obj["metadata"]:
         decode_strictly(manifest, NODE, Warnings(), lenient=True)

@@ -38,6 +38,7 @@ from kube32_sim.features.boards.external_faults import wrap_with_node_faults
 from kube32_sim.features.boards.lease_warning import wrap_with_second_kubelet_warning
 from kube32_sim.features.boards.overcommit import OvercommitDetector
 from kube32_sim.features.faults.gate import FaultMiddleware
+from kube32_sim.features.hints.cluster_address import ClusterAddress
 from kube32_sim.features.hints.kubectl_hints import KubectlHints
 from kube32_sim.features.snapshot.handback import wrap_with_handback
 from kube32_sim.features.strict.filter import StrictFilter
@@ -110,7 +111,7 @@ def build_handlers(
         inner_middleware=[
             reports.wrap,
             partial(wrap_with_second_kubelet_warning, registry.store, callbacks.has_local_kubelet),
-            *_list_inner_middleware(profile, api, simulation),
+            *_list_inner_middleware(profile, api, simulation, callbacks.address),
         ],
         request_filter=StrictFilter(registry, non_resource_handler) if profile.api.strict else None,
         intercept_non_resource=fault_middleware.intercept_non_resource,
@@ -147,7 +148,9 @@ def build_warning_rules(profile: Profile, scheduler: Scheduler | None) -> Warnin
     return WarningRules(load_algorithm(profile.scheduler), strict=profile.api.strict, cache=cache)
 
 
-def _list_inner_middleware(profile: Profile, api: InProcessApi, simulation: SimulationParts) -> list[Middleware]:
+def _list_inner_middleware(
+    profile: Profile, api: InProcessApi, simulation: SimulationParts, address: ClusterAddress
+) -> list[Middleware]:
     store = api.registry.store
     middleware: list[Middleware] = [
         partial(wrap_with_node_faults, store, simulation.external_kubelets.note_rejected_request),
@@ -167,6 +170,7 @@ def _list_inner_middleware(profile: Profile, api: InProcessApi, simulation: Simu
     hints = KubectlHints(
         api.registry,
         simulation.runtime,
+        address,
         has_kube32_workloads=profile.api.lenient and profile.has_controllers,
         pod_stop_latency=profile.kubelet.pod_stop_latency,
     )

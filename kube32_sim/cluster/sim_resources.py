@@ -113,6 +113,7 @@ class SimResources:
             scheduler=self.api.scheduler,
             runtime=self.simulation.runtime,
             forecast=self.callbacks.create_forecast(),
+            commands=self.callbacks.address.build_commands(request.http_request),
             options=self.options,
         )
         return await explanations.explain(request, obj)

@@ -43,7 +43,7 @@ async def warn_about_dropped_nodes(store: Store, options: ServeOptions, fleet: C
     if names := sorted(dropped.intersection(map(get_name, _list_registered_nodes(store)))):
         log.warning(
             "switching off %s, which --nodes no longer includes; "
-            "restart with the previous options, or clean up with kubectl delete node",
+            "restart with the previous options, or delete each of these Nodes",
             format_noun_and_names("node", names),
         )
 

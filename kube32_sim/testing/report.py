@@ -114,7 +114,8 @@ async def describe_cluster(engine: Engine, first_request: int, failure: str = ""
     lines = [f"  hint: {hint}" for hint in usage_hints]
     problems = format_pod_problems(engine.registry, pods)
     lines += [_shorten(line, mentioned) for line in problems]
-    advisor = PodAdvisor(engine.registry, engine.options, engine.scheduler, engine.loops.create_forecast())
+    forecast, commands = engine.loops.create_forecast(), engine.address.build_commands()
+    advisor = PodAdvisor(engine.registry, engine.options, engine.scheduler, forecast, commands)
     lines += [f"  hint: {hint}" for hint in islice(advisor.iter_hints(pods), MAX_POD_HINTS)]
     lines += await _describe_upcoming(engine, pods)
     lines += format_section("warning events", [format_event(event) for event in events], last=True)
@@ -173,7 +174,7 @@ async def _describe_upcoming(engine: Engine, pods: Sequence[JsonObject]) -> list
     forecast = engine.loops.create_forecast()
     if forecast is None:
         return []
-    hints = [f"  hint: {hint}" for hint in forecast.explain_failures(nodes)]
+    hints = [f"  hint: {hint}" for hint in forecast.explain_failures(nodes, engine.address.build_commands())]
     return [*format_section("due next", forecast.describe(nodes=nodes, jobs=jobs, pods=pods)), *hints]
 
 

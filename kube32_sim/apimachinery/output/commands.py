@@ -91,11 +91,3 @@ def join_words(words: Iterable[str]) -> str:
 
 def _quote_for_powershell(word: str) -> str:
     return "'" + _POWERSHELL_QUOTE.sub(lambda quote: quote[0] * 2, word) + "'"
-
-
-def get_sim_command() -> str:
-    return get_program_name()
-
-
-def get_kubectl_command() -> str:
-    return f"{get_program_name()} kubectl" if is_started_by_run_py() else "kubectl"

@@ -17,6 +17,8 @@ from kube32_sim.apis.sim.schema_helpers import (
 )
 
 _TIME = f"{META}.MicroTime"
+FIELDS_WITH_COMMANDS = ("problems", "hints", "notes")
+
 _IDENTITY = {
     "namespace": describe_string("Namespace of the object."),
     "name": describe_string("Name of the object."),
@@ -92,6 +94,10 @@ def _build_status_schema() -> JsonObject:
             "containers": describe_sim_ref_array("ExplainedContainer", "What decides the behavior of each container."),
             "nodesLeftOut": describe_integer("Number of nodes omitted from the list."),
             "notes": describe_string_array("Additional notes, such as gaps in the recorded history."),
+            "kubectl": describe_string(
+                "How the commands in the problems, hints and notes begin, if there are any. A client that knows its "
+                "kubeconfig can replace this text."
+            ),
         },
     )
 

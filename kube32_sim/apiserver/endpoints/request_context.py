@@ -130,6 +130,7 @@ class RequestContext:
             strict=self.strict,
             size=self.input_size,
             warn=self.warnings.extend,
+            http_request=self.request,
         )
 
 

@@ -12,6 +12,7 @@ from kube32_sim.apimachinery.output.terminal import escape_unprintable, format_n
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apis.sim import API_VERSION
+from kube32_sim.apis.sim.explanations import FIELDS_WITH_COMMANDS
 from kube32_sim.cli.commands.output import format_document, write_stdout
 from kube32_sim.cli.commands.requests import call_server
 from kube32_sim.client import EXPLANATIONS
@@ -43,8 +44,17 @@ def run(parsed: argparse.Namespace) -> int:
     explanation = call_server(
         access, lambda client: client.create(EXPLANATIONS, "", body), lambda error: _explain_error(access.server, error)
     )
+    _use_own_kubeconfig(explanation["status"], access.commands)
     write_stdout(_render(explanation, parsed.output, access.commands))
     return 0
+
+
+def _use_own_kubeconfig(status: JsonObject, commands: Commands) -> None:
+    """Let the advised commands connect as this one did. The server does not know our kubeconfig, and need not."""
+    if advised := status.get("kubectl"):
+        status["kubectl"] = commands.kubectl()
+        for name in status.keys() & FIELDS_WITH_COMMANDS:
+            status[name] = [line.replace(advised, status["kubectl"]) for line in status[name]]
 
 
 def _parse_target(argument: str) -> tuple[str, str]:

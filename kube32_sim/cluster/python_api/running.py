@@ -50,6 +50,8 @@ class RunningCluster:
         """Start the engine and the logs that `requests` and `events` read, and let the first work finish."""
         async with self._start_lock:
             await self.engine.start()
+        if self.engine.options.requires_authentication:  # A command in a hint then needs the file's credentials.
+            self.engine.address.kubeconfig = self.ensure_kubeconfig()
         self.engine.history.log_requests()
         self.engine.history.log_events()
         if self.engine.clock.mode != "Real":

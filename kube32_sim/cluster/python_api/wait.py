@@ -314,7 +314,8 @@ class ConditionWaiter:
         resource_type = self._target.resource_type
         pods = [pod for obj in waiting for pod in self._list_pods(obj)]
         forecast = engine.loops.create_forecast()
-        advisor = PodAdvisor(engine.registry, engine.options, engine.scheduler, forecast)
+        commands = engine.address.build_commands()
+        advisor = PodAdvisor(engine.registry, engine.options, engine.scheduler, forecast, commands)
         if self._keyword != "delete":
             if timed_out and (outcome := self._describe_final_outcome(waiting, None)):
                 hint = f"{outcome}, so more time is unlikely to help"
@@ -326,7 +327,7 @@ class ConditionWaiter:
                     yield from describe_missing_ready_report(obj, forecast, upstream=self._is_upstream)
         if forecast:
             nodes = [node.get_object() for node in map(self._find_node, waiting) if node]
-            yield from forecast.explain_failures(nodes or forecast.list_nodes_of(pods))
+            yield from forecast.explain_failures(nodes or forecast.list_nodes_of(pods), commands)
         if self._target.resource == NODES and self._keyword.lower() in _READY_CONDITIONS:
             for node in waiting:
                 yield from (f"node {get_name(node)}: {text}" for text in describe_missing_ready_condition(node))
@@ -393,7 +394,12 @@ class ConditionWaiter:
 
             nodes = self._engine.registry.store.list(NODES.group_resource)
             problems = workloads.describe_problems(
-                self._target.resource_type.kind, obj, pods, nodes, upstream=self._is_upstream
+                self._target.resource_type.kind,
+                obj,
+                pods,
+                nodes,
+                commands=self._engine.address.build_commands(),
+                upstream=self._is_upstream,
             )
             lines += format_section("problems", problems)
         lines += format_pod_problems(self._engine.registry, pods)

@@ -27,7 +27,7 @@ from kube32_sim.apimachinery.clock.timers import Callback
 from kube32_sim.apimachinery.clock.timestamps import parse_optional_time
 from kube32_sim.apimachinery.group_resources import LEASES, NODES
 from kube32_sim.apimachinery.meta import find_condition, get_annotations, get_name, get_nested
-from kube32_sim.apimachinery.output.commands import get_kubectl_command, get_sim_command
+from kube32_sim.apimachinery.output.commands import Commands
 from kube32_sim.apimachinery.output.terminal import format_names
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
@@ -272,16 +272,20 @@ class ExternalKubelets(KindHook):
         node = stored.get_object()
         return self._may_be_alive(node) and not (name in self._last_heartbeats and is_node_ready(node))
 
-    def explain_failure(self, node: JsonObject) -> str:
-        """Say why a node without a kubelet in this process has failed, or return "" if there is nothing to add."""
+    def explain_failure(self, node: JsonObject, commands: Commands | None = None) -> str:
+        """Say why a node without a kubelet in this process has failed, or return "" if there is nothing to add.
+
+        Leave out `commands` if the message will have several readers.
+        """
         monitor = self._monitor
         name = get_name(node)
         if monitor is None or monitor.has_local_kubelet(name) or FAULT in get_annotations(node):
             return ""
         if get_simulated_node_type(node) and name not in self._repeats_renew_time:
+            deletion = f" with `{commands.kubectl('delete', 'node', name)}`" if commands else ""
             return (
                 f"nothing simulates node {name} any more, as when it has left the fleet or its `kube32-sim kubelet` "
-                f"has stopped; start it again, or remove it with `{get_kubectl_command()} delete node {name}`"
+                f"has stopped; start it again, or remove it{deletion}"
             )
         timeout = format_duration(monitor.get_timeout(node))
         if not monitor.has_had_lease(name):
@@ -355,8 +359,7 @@ class ExternalKubelets(KindHook):
         slowest = max(seconds_left, key=seconds_left.__getitem__)
         remedy = self.blocking_call or (
             "to avoid this, renew the Lease in the background, shorten its leaseDurationSeconds, use a virtual clock, "
-            f'or first stop the node with fault("{slowest}", "stopped") or '
-            f"`{get_sim_command()} faults node {slowest} stopped`"
+            f'or first stop the node with fault("{slowest}", "stopped") or the faults command'
         )
         has_written_lease = slowest in self._repeats_renew_time
         if not has_written_lease and slowest not in self._reporting_nodes:

@@ -13,13 +13,13 @@ from kube32_controllers.common.node_monitor import is_marked_unknown
 
 from kube32_sim.apimachinery.group_resources import DAEMONSETS, DEPLOYMENTS, JOBS, LEASES, NODES
 from kube32_sim.apimachinery.meta import find_condition, get_annotations, get_conditions, get_name, get_nested
-from kube32_sim.apimachinery.output.commands import get_sim_command
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, has_simulated_kubelet, reports_free_resources
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apis.sim.annotations import TAKEN_OVER, get_node_fault
 from kube32_sim.apiserver.registry.write import KindHook, Write
+from kube32_sim.features.hints.cluster_address import ClusterAddress
 from kube32_sim.storage.interface import Store
 
 _CONTROLLERS = {DEPLOYMENTS: "deployment", DAEMONSETS: "daemonset", JOBS: "job"}
@@ -54,12 +54,14 @@ class FakedStatusHook(KindHook):
         self,
         store: Store,
         *,
+        address: ClusterAddress,
         has_local_kubelet: Callable[[str], bool],
         controllers: Container[str],
         own_managers: Container[str],
         upstream: bool,
     ) -> None:
         self._store = store
+        self._address = address
         self._has_local_kubelet = has_local_kubelet
         self._controllers = controllers
         self._own_managers = own_managers
@@ -80,11 +82,12 @@ class FakedStatusHook(KindHook):
         if write.old is None or write.may_be_outdated or request.dry_run or request.manager in self._own_managers:
             return
         is_node = request.resource_type.group_resource == NODES
-        warning = self._check_node(write.old, write.obj) if is_node else self._check_workload(write, write.old)
+        warning = self._check_node(write, write.old) if is_node else self._check_workload(write, write.old)
         if warning and warning not in write.warnings:  # A commit is repeated after a conflict with another replica.
             write.warnings.append(warning)
 
-    def _check_node(self, old: JsonObject, new: JsonObject) -> str | None:
+    def _check_node(self, write: Write, old: JsonObject) -> str | None:
+        new = write.obj
         # The own kubelet of a node from a snapshot may report any status just before it takes the node back.
         if not has_simulated_kubelet(new) or TAKEN_OVER in get_annotations(new):
             return None
@@ -101,9 +104,10 @@ class FakedStatusHook(KindHook):
         fault = _FAULTS_BY_CONDITION.get(kind)
         if fault is None:
             return problem
+        command = self._address.build_commands(write.request.http_request).kube32_sim("faults", "node", name, fault)
         return (
-            f'{problem}; instead, call fault("{name}", "{fault}") or run `{get_sim_command()} faults node {name} '
-            f"{fault}`, and wait until the condition changes"
+            f'{problem}; instead, call fault("{name}", "{fault}") or run `{command}`, '
+            "and wait until the condition changes"
         )
 
     def _is_reporting(self, node: JsonObject) -> bool:

@@ -16,7 +16,7 @@ from kube32_sim.apimachinery import errors, quantity
 from kube32_sim.apimachinery.group_resources import NODES, PODS, REPLICA_SETS
 from kube32_sim.apimachinery.meta import get_annotations, get_name, get_nested
 from kube32_sim.apimachinery.options import LogOptions
-from kube32_sim.apimachinery.output.commands import get_kubectl_command, get_sim_command
+from kube32_sim.apimachinery.output.commands import Commands
 from kube32_sim.apimachinery.paths import Endpoint, RequestTarget
 from kube32_sim.apimachinery.serializer.negotiation import get_body_encoding
 from kube32_sim.apimachinery.types import JsonObject
@@ -29,6 +29,7 @@ from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestC
 from kube32_sim.apiserver.endpoints.responses import build_warning_header
 from kube32_sim.apiserver.registry import logs
 from kube32_sim.apiserver.registry.registry import Registry
+from kube32_sim.features.hints.cluster_address import ClusterAddress
 from kube32_sim.features.why.diagnosis import describe_finalizer_wait
 from kube32_sim.kubelet.runtime.explain import explain_containers
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
@@ -47,6 +48,7 @@ class KubectlHints:
 
     registry: Registry
     runtime: ContainerRuntime
+    address: ClusterAddress
     has_kube32_workloads: bool
     pod_stop_latency: float
 
@@ -59,9 +61,12 @@ class KubectlHints:
                 encoding = get_body_encoding(context.request.content_type)
                 self._check_debugging_copy(decode_untyped(await context.request.read(), encoding, ("v1", "Pod")))
             elif self.has_kube32_workloads and _is_helm_waiting_for_replica_set(context, accept):
+                status = self._commands_for(context).kubectl(
+                    "rollout", "status", "deployment", "-n", context.info.namespace
+                )
                 raise errors.bad_request(
                     "Helm would wait forever for a ReplicaSet, which kube32 never creates; "
-                    "omit --wait and --atomic and run `kubectl rollout status` instead, use Helm 4's plain --wait, "
+                    f"omit --wait and --atomic and run `{status}` instead, use Helm 4's plain --wait, "
                     f"or {_USE_KUBERNETES}"
                 )
             response = await handler(context, accept)
@@ -81,6 +86,9 @@ class KubectlHints:
         )
         creates_pod = (endpoint.verb, target.resource_type.group_resource) == ("create", PODS)
         return handle if is_relevant or creates_pod else handler
+
+    def _commands_for(self, context: RequestContext) -> Commands:
+        return self.address.build_commands(context.request)
 
     def _check_debugging_copy(self, pod: JsonObject) -> None:
         """Reject `kubectl debug -i --copy-to` on boards, because kubectl would wait forever for the added container."""
@@ -111,17 +119,17 @@ class KubectlHints:
                 f"pod {request.name} is on a board, which runs only a pod's first container and no ephemeral ones; "
                 f"select that container with -c {first}, or {_USE_KUBERNETES}"
             )
-        if request.subresource == "log" and (warning := self._explain_silence(pod).get(container)):
+        if request.subresource == "log" and (warning := self._explain_silence(pod, context).get(container)):
             log = logs.read(self.registry, request, LogOptions(container, "previous" in context.query, tail_lines=1))
             context.warnings += [] if log is None or log.chunks else [warning]
 
-    def _explain_silence(self, pod: JsonObject) -> dict[str, str]:
+    def _explain_silence(self, pod: JsonObject, context: RequestContext) -> dict[str, str]:
         """Return a warning for each container whose program is neither run nor described, by name."""
+        why = self._commands_for(context).kube32_sim("why", f"pod/{get_name(pod)}", "-n", pod["metadata"]["namespace"])
         return {
             each.name: (
                 f"container {each.name} prints nothing, because its program is not simulated; to give it a log, use a "
-                "ContainerBehavior or the annotation sim.kube32.io/log; "
-                f"`{get_sim_command()} why pod/{get_name(pod)} -n {pod['metadata']['namespace']}` says more"
+                f"ContainerBehavior or the annotation sim.kube32.io/log; `{why}` says more"
             )
             for each in explain_containers(pod, self.runtime)
             if each.source == "Default" and self.runtime.find_record(pod) is not None
@@ -135,15 +143,19 @@ class KubectlHints:
             case ["rollout", "status"], "statefulsets" if self.has_kube32_workloads:
                 return f"kube32 has no StatefulSet controller, so this rollout will not finish; {_USE_KUBERNETES}"
             case ["top", _], _ if context.info.group == "metrics.k8s.io" and _shows_only_zeros(response.body):
+                scope = ("-n", context.info.namespace) if context.info.namespace else ("-A",)
+                metrics = self._commands_for(context).kubectl("get", "podmetrics", *scope)
                 return (
                     "simulated memory usage follows the requests, and kubectl top shows less than 1Mi as 0Mi; set "
                     "requests, a ContainerBehavior's usage, or the annotations sim.kube32.io/cpu-usage and "
-                    f"sim.kube32.io/memory-usage, and run `{get_kubectl_command()} get podmetrics` for exact values"
+                    f"sim.kube32.io/memory-usage, and run `{metrics}` for exact values"
                 )
             case ["attach"], "pods" if context.info.verb == "get":
                 # kubectl shows no warnings of the stream itself, and this request does not name the container yet.
                 pod = self.registry.get(context.to_write_request()).get_object()
-                warnings = [self._explain_silence(pod).get(spec["name"], "") for spec in pod["spec"]["containers"]]
+                warnings = [
+                    self._explain_silence(pod, context).get(spec["name"], "") for spec in pod["spec"]["containers"]
+                ]
                 return warnings[0] if all(warnings) else ""
             case ["delete" | "drain"], "pods" if context.info.verb == "get" and self.registry.clock.mode == "Virtual":
                 # These commands read a single pod only to wait for it, so `--wait=false` gets no warning.
@@ -162,9 +174,10 @@ class KubectlHints:
         first_step = f"clear the fault of node {pod['spec']['nodeName']}, and then " if is_cut_off else ""
         # kubectl prints equal warnings once, so the pod's name would repeat this one for each pod of a drain.
         seconds = ceil(pod["metadata"].get("deletionGracePeriodSeconds", 0) + self.pod_stop_latency)
+        advance = self._commands_for(context).kube32_sim("clock", "advance", f"{seconds}s")
         return (
             "kubectl is waiting for a pod to terminate, but the virtual clock moves only when you advance it; "
-            f"{first_step}run `{get_sim_command()} clock advance {seconds}s` in another terminal"
+            f"{first_step}run `{advance}` in another terminal"
         )
 
 

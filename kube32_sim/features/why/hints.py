@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from kube32_sim.apimachinery.group_resources import NODES
 from kube32_sim.apimachinery.meta import get_controller_of, get_name, get_nested
+from kube32_sim.apimachinery.output.commands import Commands
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import has_simulated_kubelet
 from kube32_sim.apis.core.pod.state import is_finished, is_terminating, list_all_container_statuses
@@ -34,6 +35,7 @@ class PodAdvisor:
     options: ServeOptions
     scheduler: Scheduler | None
     forecast: Forecast | None
+    commands: Commands
 
     def iter_hints(
         self, pods: Sequence[JsonObject], *, may_list_nodes: bool = True, was_evicted: bool = False
@@ -45,11 +47,11 @@ class PodAdvisor:
             was_evicted: The pods' history has an eviction from a failed node.
         """
         profile = self.options.profile_choice
-        yield from describe_finalizer_remedies("Pod", pods)
+        yield from describe_finalizer_remedies("Pod", pods, self.commands)
         yield from self._explain_waiting_victims(pods)
         if self.scheduler is not None:
             yield from filter(None, map(self.scheduler.explain_repeated_preemption, pods))
-        remedies = describe_failed_pods(pods, upstream=profile.is_upstream)
+        remedies = describe_failed_pods(pods, self.commands, upstream=profile.is_upstream)
         if failed_pull := self.explain_failed_pull(pods):
             # `why` shows only one hint, so this one joins the first remedy instead of displacing it.
             remedies[:1] = ["; ".join([failed_pull, *remedies[:1]])]

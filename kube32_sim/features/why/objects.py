@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from kube32_sim.apimachinery.group_resources import NODES, PODS
 from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_controller_of, get_event_time, get_name
-from kube32_sim.apimachinery.output.commands import get_kubectl_command
+from kube32_sim.apimachinery.output.commands import Commands
 from kube32_sim.apimachinery.output.terminal import pluralize
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.core.node_state import get_node_type_name, has_simulated_kubelet, reports_free_resources
@@ -115,7 +115,7 @@ def describe_missing_controller(registry: Registry, resource: GroupResource, obj
     return get_creation_warnings(resource, obj, config.controllers) if config.unreconciled_warnings else ()
 
 
-def describe_failed_pods(pods: Iterable[JsonObject], *, upstream: bool) -> list[str]:
+def describe_failed_pods(pods: Iterable[JsonObject], commands: Commands, *, upstream: bool) -> list[str]:
     """Return the remedy for the failed pods that nothing replaces, such as those that their kubelet has rejected.
 
     `upstream` says whether Kubernetes's controllers run, instead of kube32's.
@@ -135,28 +135,32 @@ def describe_failed_pods(pods: Iterable[JsonObject], *, upstream: bool) -> list[
             continue
         groups.setdefault((remedy, pod["metadata"]["namespace"]), []).append(get_name(pod))
     return [
-        f"{remedy}: `{get_kubectl_command()} delete pod -n {namespace} {' '.join(names[:MAX_PROBLEMS])}`"
+        f"{remedy}: `{commands.kubectl('delete', 'pod', '-n', namespace, *names[:MAX_PROBLEMS])}`"
         + (f", and {len(names) - MAX_PROBLEMS} more" if len(names) > MAX_PROBLEMS else "")
         for (remedy, namespace), names in groups.items()
     ]
 
 
-def describe_finalizer_remedies(kind: str, objs: Iterable[JsonObject]) -> list[str]:
+def describe_finalizer_remedies(kind: str, objs: Iterable[JsonObject], commands: Commands) -> list[str]:
     """Say how to release those objects of one kind that only their finalizers hold."""
-    commands: dict[str, list[str]] = {}
+    names_by_namespace: dict[str, list[str]] = {}
     lines = []
     for obj in filter(describe_finalizer_wait, objs):
         metadata = obj["metadata"]
         if metadata["finalizers"] == ["foregroundDeletion"]:
             lines = ["the finalizer foregroundDeletion is removed when the object's dependents are gone"]
         else:
-            option = f" -n {metadata['namespace']}" if metadata.get("namespace") else ""
-            commands.setdefault(f"{get_kubectl_command()} patch {kind.lower()}{option}", []).append(get_name(obj))
-    return lines + [
-        "a finalizer stays until the controller that added it removes it; start that controller, or skip its cleanup "
-        f"with `{command} {' '.join(names[:MAX_PROBLEMS])} --type=merge -p '{_REMOVE_FINALIZERS}'`"
-        for command, names in commands.items()
-    ]
+            names_by_namespace.setdefault(metadata.get("namespace", ""), []).append(get_name(obj))
+    for namespace, names in names_by_namespace.items():
+        scope = ("-n", namespace) if namespace else ()
+        patch = commands.kubectl(
+            "patch", kind.lower(), *scope, *names[:MAX_PROBLEMS], "--type=merge", "-p", _REMOVE_FINALIZERS
+        )
+        lines.append(
+            "a finalizer stays until the controller that added it removes it; start that controller, or skip its "
+            f"cleanup with `{patch}`"
+        )
+    return lines
 
 
 def describe_container_images(store: Store, pods: Iterable[JsonObject]) -> list[str]:

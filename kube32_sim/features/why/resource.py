@@ -17,6 +17,7 @@ from kube32_sim.apimachinery.authorization import AuthorizationAttributes
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, format_rfc3339_micro, parse_optional_time
 from kube32_sim.apimachinery.group_resources import DEVICES, ENDPOINT_SLICES, EVENTS, NODES, PODS
 from kube32_sim.apimachinery.meta import get_controller_of, get_namespaced_name, get_nested
+from kube32_sim.apimachinery.output.commands import Commands
 from kube32_sim.apimachinery.output.terminal import MAX_COMPARED_NAMES, pluralize
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
@@ -26,6 +27,7 @@ from kube32_sim.apis.core.node_state import has_simulated_kubelet
 from kube32_sim.apis.core.pod.state import SCHEDULER_NAMES, is_ready, is_terminating
 from kube32_sim.apis.kube32.devices import get_device_name
 from kube32_sim.apis.sim import API_VERSION, GROUP
+from kube32_sim.apis.sim.explanations import FIELDS_WITH_COMMANDS
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.virtual_resources import authorize_read
@@ -160,9 +162,11 @@ class ExplanationResource:
         runtime: ContainerRuntime,
         *,
         forecast: Forecast | None,
+        commands: Commands,
         options: ServeOptions,
     ) -> None:
-        self._advisor = PodAdvisor(registry, options, scheduler, forecast)
+        self._advisor = PodAdvisor(registry, options, scheduler, forecast, commands)
+        self._commands = commands
         self._firmware = get_firmware(options.firmware)
         self._forecast = forecast
         self._is_upstream = options.profile_choice.is_upstream
@@ -189,6 +193,9 @@ class ExplanationResource:
             "recordedSince": format_rfc3339_micro(self._journal.complete_since),
             **explain(request, target),
         }
+        kubectl = self._commands.kubectl()
+        if any(kubectl in line for name in FIELDS_WITH_COMMANDS for line in status.get(name, ())):
+            status["kubectl"] = kubectl
         return {
             "kind": KIND,
             "apiVersion": API_VERSION,
@@ -254,6 +261,7 @@ class ExplanationResource:
                     stored.get_object(),
                     pods,
                     store.list(NODES),
+                    commands=self._commands,
                     upstream=self._is_upstream,
                     honors_constraints=self._scheduler is not None and self._scheduler.honors_node_constraints,
                 )
@@ -300,7 +308,7 @@ class ExplanationResource:
             yield from describe_missing_ready_report(obj, self._forecast, upstream=self._is_upstream)
         # The finalizers of the pods are more pressing, because their owner may only be waiting for them.
         if not any(map(describe_finalizer_wait, pods)):
-            yield from objects.describe_finalizer_remedies(kind, [obj])
+            yield from objects.describe_finalizer_remedies(kind, [obj], self._commands)
         was_evicted = kind == "Pod" and any(cause.get("reason") == "Tainted" for cause in status["causes"])
         yield from self._advisor.iter_hints(pods, may_list_nodes=may_list_nodes, was_evicted=was_evicted)
         # A placeholder image causes no problem in the simulator, so it must not look like the explanation of one.
@@ -323,7 +331,9 @@ class ExplanationResource:
 
     def _describe_device(self, user: User, device: StoredObject) -> list[str]:
         node = self._registry.store.get(NODES, get_nested(device.get_object(), "status.nodeName") or "")
-        return services.describe_device(device.get_object(), node if self._may_list(user, "nodes") else None)
+        return services.describe_device(
+            device.get_object(), node if self._may_list(user, "nodes") else None, self._commands
+        )
 
     def _add_forecast(
         self, status: JsonObject, user: User, kind: str, obj: JsonObject, pods: Sequence[JsonObject]
@@ -334,7 +344,7 @@ class ExplanationResource:
         nodes = [obj] if kind == "Node" else self._forecast.list_nodes_of(pods if self._may_list(user, "nodes") else ())
         lines = self._forecast.describe(nodes=nodes, jobs=[obj] if kind == "Job" else [], pods=pods)
         status["upcoming"] = lines[: objects.MAX_PROBLEMS]
-        status["notes"] += self._forecast.explain_failures(nodes)
+        status["notes"] += self._forecast.explain_failures(nodes, self._commands)
 
     def _add_diagnosis(self, status: JsonObject, user: User, pods: Sequence[JsonObject]) -> list[Problem]:
         """Add the problems of some pods, with their logs, and return the problems."""

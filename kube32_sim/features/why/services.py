@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from kube32_sim.apimachinery.group_resources import ENDPOINT_SLICES, PODS
 from kube32_sim.apimachinery.meta import get_name, get_nested
-from kube32_sim.apimachinery.output.commands import get_kubectl_command
+from kube32_sim.apimachinery.output.commands import Commands
 from kube32_sim.apimachinery.output.terminal import format_names, format_noun_and_names, pluralize
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import kube32
@@ -69,7 +69,7 @@ def describe_problems(store: Store, service: JsonObject, pods: Sequence[JsonObje
     return [f"the selector {format_labels(selector)} matches no pod in namespace {namespace}; {evidence}"]
 
 
-def describe_device(device: JsonObject, node: StoredObject | None) -> list[str]:
+def describe_device(device: JsonObject, node: StoredObject | None, commands: Commands) -> list[str]:
     """Return why a Device has no driver pod, and how to start one. `node` is the Device's node, if it is known."""
     name = get_name(device)
     status = device.get("status") or {}
@@ -77,7 +77,7 @@ def describe_device(device: JsonObject, node: StoredObject | None) -> list[str]:
         path = f"/apis/{kube32.API_VERSION}/namespaces/{device['metadata']['namespace']}/devices/{name}/activate"
         lines = [
             f"Device {name} is idle: its driver pod runs only while the Device is in use",
-            f"to activate it, run `{get_kubectl_command()} create --raw {path} -f /dev/null`",
+            f"to activate it, run `{commands.kubectl('create', '--raw', path, '-f', '/dev/null')}`",
             "to keep its driver running, set its spec.activation to Always",
         ]
     else:

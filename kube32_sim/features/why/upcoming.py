@@ -20,6 +20,7 @@ from kube32_controllers.upstream.node_lifecycle import NodeTaintController, Tain
 from kube32_sim.apimachinery.clock.timestamps import MAX_TIME, format_rfc3339, format_rfc3339_micro, parse_time
 from kube32_sim.apimachinery.group_resources import JOBS, NODES
 from kube32_sim.apimachinery.meta import get_name
+from kube32_sim.apimachinery.output.commands import Commands
 from kube32_sim.apimachinery.output.terminal import format_noun_and_names
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration
@@ -107,10 +108,11 @@ class Forecast:
             return False
         return self._now < self._monitor.get_expiry(node) or self._external_kubelets.is_alive(node)
 
-    def explain_failures(self, nodes: Iterable[JsonObject]) -> list[str]:
+    def explain_failures(self, nodes: Iterable[JsonObject], commands: Commands) -> list[str]:
         """Return hints for the first nodes that have failed because their external kubelets sent no heartbeat."""
         failed = (node for node in nodes if not is_self_reported(node) and self._get_expiry(node) <= self._now)
-        return list(filter(None, map(self._external_kubelets.explain_failure, failed)))[:MAX_HINTS]
+        hints = (self._external_kubelets.explain_failure(node, commands) for node in failed)
+        return list(filter(None, hints))[:MAX_HINTS]
 
     def iter_node_forecasts(self) -> Iterator[JsonObject | None]:
         """Yield a NodeForecast for each node that is late or external. See `ObjectSource` for the Nones."""

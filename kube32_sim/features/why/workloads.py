@@ -11,6 +11,7 @@ from kube32_controllers.kube32.daemonset import find_matching_nodes
 from kube32_controllers.upstream.daemonset.pods import build_tolerations, match_nodes
 
 from kube32_sim.apimachinery.meta import get_name, get_nested
+from kube32_sim.apimachinery.output.commands import Commands
 from kube32_sim.apimachinery.output.terminal import format_noun_and_names, pluralize
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import is_node_ready
@@ -29,6 +30,7 @@ def describe_problems(
     pods: Sequence[JsonObject],
     nodes: Sequence[StoredObject],
     *,
+    commands: Commands,
     upstream: bool,
     honors_constraints: bool = False,
 ) -> list[str]:
@@ -56,6 +58,9 @@ def describe_problems(
         cause = _describe_awaited_nodes(workload, pods, nodes, upstream=upstream)
     elif kind == "Deployment" and not upstream:
         cause = ""  # kube32 replaces a Deployment's pods without waiting for any of them.
+    elif spec.get("paused"):
+        target = f"deployment/{get_name(workload)}", "-n", workload["metadata"]["namespace"]
+        cause = f"it is paused until you run `{commands.kubectl('rollout', 'resume', *target)}`"
     else:
         cause = _describe_awaited_pods(spec, pods, outdated=total - updated)
     return [f"the rollout has updated {updated} of {pluralize(total, 'pod')}; {cause}"] if cause else []
@@ -63,8 +68,6 @@ def describe_problems(
 
 def _describe_awaited_pods(spec: JsonObject, pods: Sequence[JsonObject], outdated: int) -> str:
     """Return what holds up the rollout of a Deployment or StatefulSet, or "" if nothing does."""
-    if spec.get("paused"):
-        return "it is paused until you run `kubectl rollout resume`"
     partition = get_nested(spec, "updateStrategy.rollingUpdate.partition") or 0
     if outdated <= partition:
         return f"the partition is {partition}, so the pods with lower ordinals are not updated"

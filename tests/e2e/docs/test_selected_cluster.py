@@ -68,7 +68,6 @@ def test_pages_select_the_simulator_first() -> None:
 
 
 def test_examples_select_the_simulator_first() -> None:
-    # The comments in manifests/ are left out, because they are for a reader who has just applied the file.
     paths = [*CLONE.glob("examples/**/*.py"), *CLONE.glob("examples/**/*.yaml")]
     assert len(paths) > 50
     found = {path.relative_to(CLONE).as_posix(): find_in_example(Page(path).text) for path in paths}

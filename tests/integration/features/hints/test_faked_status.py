@@ -163,8 +163,8 @@ def test_client_gets_the_warning_and_its_write_is_accepted(kube32: Kube32, api: 
     assert [each.status for each in node.status.conditions if each.type == "Ready"] == ["False"]
     assert kube32.requests()[0].warnings == (
         f"the simulated kubelet of node {BOARD} will overwrite the condition Ready with its next report; instead, "
-        f'call fault("{BOARD}", "stopped") or run `kube32-sim faults node {BOARD} stopped`, and wait until the '
-        "condition changes",
+        f'call fault("{BOARD}", "stopped") or run `kube32-sim faults node {BOARD} stopped --server {kube32.url}`, '
+        "and wait until the condition changes",
     )
     pop_warnings(kube32)
 

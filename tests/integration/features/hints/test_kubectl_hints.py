@@ -51,8 +51,8 @@ async def test_read_gets_a_warning_only_if_its_answer_would_be_empty(port, comma
 @pytest.mark.parametrize(
     ("command", "path", "hint"),
     [
-        ("logs", f"{PODS}/silent/log", "`python3 run.py why pod/silent -n default`"),
-        ("top pod", f"{METRICS}/silent", "`python3 run.py kubectl get podmetrics`"),
+        ("logs", f"{PODS}/silent/log", "`python3 run.py why pod/silent -n default --server http://"),
+        ("top pod", f"{METRICS}/silent", "`python3 run.py kubectl --kubeconfig "),
     ],
 )
 async def test_hint_can_be_pasted_by_a_user_of_run_py(port, command, path, hint, monkeypatch):
@@ -94,7 +94,7 @@ async def test_wait_for_a_terminating_pod_ends_after_the_advised_advance(command
         cluster.set_behavior(image="*", stop_after="1h")
         cluster.create(named_pod("p"))
         cluster.wait_for("pod/p", "condition=Ready")
-        assert f" clock advance {duration}`" in await read_deleted_pod(cluster, command=command)
+        assert f" clock advance {duration} --server " in await read_deleted_pod(cluster, command=command)
         cluster.advance(duration)
         assert cluster.list("pods") == []
 

@@ -8,7 +8,7 @@ from kube32_sim import Cluster
 from kube32_sim.client import DAEMONSETS, DEVICES, NODES, PODS
 from kube32_sim.testing import Kube32
 from tests.support import objects
-from tests.support.explanations import explain
+from tests.support.explanations import explain, format_kubectl
 from tests.support.handles import BlockingClient
 
 HOLD = ["example.com/hold"]
@@ -40,7 +40,7 @@ def test_ended_pod_of_a_workload_is_explained_by_its_finalizer(cluster: Kube32, 
 
     status = explain(cluster, "Pod", name)
     assert status["problems"] == [WAITING]
-    assert f"`kubectl patch pod -n default {name} --type=merge" in status["hints"][0]
+    assert f"`{format_kubectl(cluster)} patch pod -n default {name} --type=merge" in status["hints"][0]
     assert f"pod {name}: {WAITING}" in explain(cluster, kind, "web")["problems"]
     assert f"pod {name}: {WAITING}" in explain(cluster, "Node", pod["spec"]["nodeName"])["problems"]
 
@@ -55,7 +55,7 @@ def test_deleted_object_is_explained_by_its_own_finalizer(cluster: Kube32, kind:
     cluster.delete(f"{kind.lower()}/web")
     status = explain(cluster, kind, "web")
     assert status["problems"][0] == WAITING
-    assert f"`kubectl patch {kind.lower()} " in status["hints"][0]
+    assert f"`{format_kubectl(cluster)} patch {kind.lower()} " in status["hints"][0]
 
 
 def test_deleted_device_is_explained_by_its_finalizer() -> None:
@@ -82,7 +82,7 @@ def test_foreground_deletion_is_not_to_be_skipped(cluster: Kube32) -> None:
     BlockingClient(cluster).delete(DAEMONSETS, "default", "web", options={"propagationPolicy": "Foreground"})
     cluster.advance(40)
     (hint,) = explain(cluster, "DaemonSet", "web")["hints"]
-    assert "kubectl patch pod" in hint
+    assert " patch pod " in hint
 
 
 def test_foreground_deletion_waits_for_the_pods_of_a_stopped_node(cluster: Kube32) -> None:

@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, LEASES, NODES, PODS, SERVICES, STATEFUL_SETS, Resource
 from kube32_sim.features.why.unknown_nodes import describe_missing_ready_report
 from kube32_sim.testing import Kube32
-from tests.support.explanations import explain
+from tests.support.explanations import explain, format_kubectl
 from tests.support.handles import BlockingClient
 from tests.support.objects import container, job, node, pod, pod_template, service, with_kind, workload
 
@@ -90,7 +90,7 @@ PARTITION = {"updateStrategy": {"rollingUpdate": {"partition": 1}}}
     [
         ("DaemonSet", DAEMONSETS, SURGE, "it is waiting for node esp32-node-01, and maxSurge is 1"),
         ("Deployment", DEPLOYMENTS, {}, "the rollout has updated 1 of 2 pods; it is waiting for pod app-"),
-        ("Deployment", DEPLOYMENTS, {"paused": True}, "kubectl rollout resume"),
+        ("Deployment", DEPLOYMENTS, {"paused": True}, " rollout resume deployment/"),
         ("StatefulSet", STATEFUL_SETS, PARTITION, "the partition is 1"),
     ],
     ids=["surge", "new-pod", "paused", "partition"],
@@ -353,7 +353,7 @@ def test_rejected_pod_is_replaced_only_when_it_is_deleted_as_advised(
     for status in (explain(fleet, kind, "app"), explain(fleet, "Pod", name)):
         assert status["hints"][0] == (
             f"kube32 never replaces a failed pod of an unchanged {kind}; fix the cause, and then delete the pod: "
-            f"`kubectl delete pod -n default {name}`"
+            f"`{format_kubectl(fleet)} delete pod -n default {name}`"
         )
 
     fleet.delete(f"pod/{name}")
@@ -365,7 +365,7 @@ def test_rejected_pod_without_an_owner_must_be_created_again(fleet: Kube32) -> N
     BlockingClient(fleet).create(PODS, "default", pod("app", spec=wasm_template(TOO_LARGE, nodeName=WORKER)["spec"]))
     fleet.advance(10)
     hint = explain(fleet, "Pod", "app")["hints"][0]
-    assert hint.endswith("delete the pod, and create it again: `kubectl delete pod -n default app`")
+    assert hint.endswith(f"delete the pod, and create it again: `{format_kubectl(fleet)} delete pod -n default app`")
 
 
 @only_kubernetes
@@ -376,7 +376,7 @@ def test_rejected_pod_needs_no_remedy_if_kubernetes_replaces_it(fleet: Kube32) -
     start(fleet, DAEMONSETS, template=pod_template("app", containers=[limited]))
     status = explain(fleet, "DaemonSet", "app")
     assert "OutOfmemory" in str(status["problems"])
-    assert "kubectl delete" not in str(status)
+    assert "kubectl" not in status
 
 
 @only_kube32

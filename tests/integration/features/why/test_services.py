@@ -11,7 +11,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DEVICES, ENDPOINT_SLICES, NODES, PODS, SERVICES
 from kube32_sim.testing import Kube32
 from tests.support.commands import RunCommand
-from tests.support.explanations import explain
+from tests.support.explanations import explain, format_kubectl
 from tests.support.handles import BlockingClient
 from tests.support.http import Http
 from tests.support.objects import node, pod, service
@@ -110,7 +110,7 @@ def test_service_of_an_idle_device_gets_an_endpoint_when_it_is_activated_as_advi
     cause, remedy, _ = explain(fleet, "Service", "probe")["problems"]
     assert cause == "Device probe is idle: its driver pod runs only while the Device is in use"
     path = "/apis/kube32.io/v1/namespaces/default/devices/probe/activate"
-    assert remedy == f"to activate it, run `kubectl create --raw {path} -f /dev/null`"
+    assert remedy == f"to activate it, run `{format_kubectl(fleet)} create --raw {path} -f /dev/null`"
     with closing(Http(fleet.url)) as http:
         http.post(path, {})
     fleet.advance(5)
