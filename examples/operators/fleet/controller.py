@@ -142,6 +142,9 @@ def main() -> None:
     options = parser.parse_args()
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(name)s %(message)s")
     config.load_kube_config()
+    # Delete this check to run against a real cluster.
+    if all(group.name != "sim.kube32.io" for group in client.ApisApi().get_api_versions().groups):
+        raise SystemExit("refusing a server that is not kube32-sim; set KUBECONFIG=~/.kube/kube32-sim")
 
     def lead() -> None:
         log.info("%s leads", options.identity)

@@ -15,10 +15,19 @@ from typing import Any
 
 import kopf
 from certificate import ADDRESS, write_certificate
+from kubernetes import client
 
 BLINKIES = ("example.com", "v1", "blinkies")
 MIN_PERIOD = 0.2
 MAX_BOARDS = 10
+
+
+@kopf.on.startup(backoff=1)
+def refuse_real_clusters(**arguments: Any) -> None:
+    """Delete this handler to run against a real cluster."""
+    kopf.login_via_client(**arguments)  # Ask the server that kopf will use, which in a pod is the pod's own.
+    if all(group.name != "sim.kube32.io" for group in client.ApisApi().get_api_versions().groups):
+        raise kopf.PermanentError("refusing a server that is not kube32-sim; set KUBECONFIG=~/.kube/kube32-sim")
 
 
 @kopf.on.startup()

@@ -85,6 +85,9 @@ def register(base: str, certificate: Path) -> None:
 
 async def main() -> None:
     config.load_kube_config()
+    # Delete this check to run against a real cluster.
+    if all(group.name != "sim.kube32.io" for group in client.ApisApi().get_api_versions().groups):
+        raise SystemExit("refusing a server that is not kube32-sim; set KUBECONFIG=~/.kube/kube32-sim")
     app = web.Application()
     app.router.add_post("/mutate", create_handler(mutate))
     app.router.add_post("/validate", create_handler(validate))
