@@ -102,11 +102,13 @@ def _read_paths(paths: Sequence[str], default_namespace: str = "default") -> lis
     return reader.manifests
 
 
-def parse_manifests(values: Iterable[tuple[Any, str]]) -> list[Manifest]:
-    """Build manifests from parsed (value, source) pairs, with the same checks as `read_manifests`."""
+def parse_manifests(values: Iterable[tuple[Any, str]], texts: Iterable[tuple[str, str]] = ()) -> list[Manifest]:
+    """Build manifests from parsed (value, source) pairs and then (text, source) pairs, as `read_manifests` would."""
     reader = _ManifestReader("default")
     for value, source in values:
         reader.add_value(value, source)
+    for text, source in texts:
+        reader.add_documents(source, text)
     if reader.problems:
         raise ManifestError("\n".join(reader.problems))
     return reader.manifests

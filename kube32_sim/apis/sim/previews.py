@@ -37,6 +37,7 @@ def _build_spec_schema() -> JsonObject:
             "objects": _build_array_schema(
                 "Manifests of any kind. Their pods are scheduled in order, after spec.pods.", manifest
             ),
+            "text": describe_string("Manifests as YAML or JSON text, as in a file. They follow spec.objects."),
             "limit": describe_integer("Maximum number of top-ranked nodes to report per pod, or 0 for all."),
         },
     )

@@ -40,6 +40,8 @@ MAX_PODS = 5_000
 # The response to an invalid request lists at most this many field errors.
 MAX_CAUSES = 50
 
+_TEXT_FIELD = "spec.text"
+_SYNTAX_ERROR_LINE = re.compile(r"(, document \d+: (?:yaml: )?line )(\d+)")
 _LOCATION_PATTERN = re.compile(r"(spec\.(?:pods|objects)\[\d+\])((?:, items\[\d+\])*)")
 _FIELD_PATH = r"(?:metadata|spec|status|apiVersion|kind|items|value)\b[\w.\[\]/()-]*"
 _FIELD_PATTERN = re.compile(rf"({_FIELD_PATH})(?:: (?=.)| (?=not set|must))")
@@ -151,8 +153,9 @@ def _parse_request(name: str, spec: JsonObject, default_profile: str) -> _Previe
         field_errors.append(errors.invalid_value("spec.limit", limit, "must be greater than or equal to 0"))
     pods = spec.get("pods") or []
     objects = spec.get("objects") or []
-    if not pods and not objects:
-        field_errors.append(errors.required("spec.pods", "must specify spec.pods or spec.objects"))
+    text = spec.get("text") or ""
+    if not pods and not objects and not text:
+        field_errors.append(errors.required("spec.pods", "must specify spec.pods, spec.objects or spec.text"))
     for index, pod in enumerate(pods):
         field_errors += _validate_pod(pod, f"spec.pods[{index}]")
     if field_errors:
@@ -160,10 +163,19 @@ def _parse_request(name: str, spec: JsonObject, default_profile: str) -> _Previe
     values = [({**pod, "apiVersion": "v1", "kind": "Pod"}, f"spec.pods[{index}]") for index, pod in enumerate(pods)]
     values += [(obj, f"spec.objects[{index}]") for index, obj in enumerate(objects)]
     try:
-        return _PreviewRequest(profile, limit, parse_manifests(values), bool(spec.get("strict")))
+        manifests = parse_manifests(values, [(text, _TEXT_FIELD)])
+        if text and not manifests:
+            raise ManifestError(f"{_TEXT_FIELD}, no objects found")
+        return _PreviewRequest(profile, limit, manifests, bool(spec.get("strict")))
     except ManifestError as error:
-        causes = list(_to_field_errors(error, _PreviewRequest(profile, limit, ())))
+        causes = list(_to_field_errors(_limit_line_numbers(error, text), _PreviewRequest(profile, limit, ())))
         raise errors.invalid(GROUP, KIND, name, causes[:MAX_CAUSES]) from None
+
+
+def _limit_line_numbers(error: ManifestError, text: str) -> ManifestError:
+    """Blame the last line of a text for a bracket or quote that is left open. The parser blames the line after it."""
+    last = len(text.rstrip().splitlines())
+    return ManifestError(_SYNTAX_ERROR_LINE.sub(lambda match: f"{match[1]}{min(int(match[2]), last)}", str(error)))
 
 
 def _validate_pod(pod: JsonObject, field: str) -> Iterator[FieldError]:
@@ -183,6 +195,9 @@ def _to_field_errors(error: PreviewError | ManifestError, request: _PreviewReque
     titles = {manifest.source: manifest.display_name for manifest in request.manifests}
     default_field = "spec" if request.profile == DEFAULT_PROFILE else "spec.profile"
     for line in str(error).split("\n"):
+        if line.startswith(f"{_TEXT_FIELD}, "):
+            yield FieldError("FieldValueInvalid", _TEXT_FIELD, line.removeprefix(f"{_TEXT_FIELD}, "))
+            continue
         location = _LOCATION_PATTERN.match(line)
         if location is None:
             yield FieldError("FieldValueInvalid", default_field, line)
