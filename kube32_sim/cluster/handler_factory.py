@@ -37,6 +37,7 @@ from kube32_sim.cluster.simulation import SimulationParts
 from kube32_sim.features.boards.external_faults import wrap_with_node_faults
 from kube32_sim.features.boards.lease_warning import wrap_with_second_kubelet_warning
 from kube32_sim.features.boards.overcommit import OvercommitDetector
+from kube32_sim.features.dashboard import wrap_with_summaries
 from kube32_sim.features.faults.gate import FaultMiddleware
 from kube32_sim.features.hints.cluster_address import ClusterAddress
 from kube32_sim.features.hints.kubectl_hints import KubectlHints
@@ -174,7 +175,7 @@ def _list_inner_middleware(
         has_kube32_workloads=profile.api.lenient and profile.has_controllers,
         pod_stop_latency=profile.kubelet.pod_stop_latency,
     )
-    return [*middleware, hints.wrap]
+    return [*middleware, hints.wrap, partial(wrap_with_summaries, api.registry.table, profile.firmware)]
 
 
 def _label_secret(client: LocalClient, clock: Clock, namespace: str, name: str, labels: Mapping[str, str]) -> None:

@@ -12,9 +12,15 @@ from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver import ui
+from tests.support.summaries import with_summary
 
 PLURALS = ("nodes", "pods", "events")
 END = object()
+
+
+def _summarize(plural: str, obj: JsonObject) -> JsonObject:
+    kind = {"nodes": "Node", "pods": "Pod"}.get(plural)
+    return with_summary(kind, obj) if kind and "name" in obj.get("metadata", ()) else obj
 
 
 class FakeApi:
@@ -38,7 +44,7 @@ class FakeApi:
     def send(self, plural: str, kind: str, obj: JsonObject) -> None:
         """Send an event to all watchers."""
         for stream in list(self._watchers[plural]):
-            stream.put({"type": kind, "object": obj})
+            stream.put({"type": kind, "object": _summarize(plural, obj)})
 
     def end(self, plural: str) -> None:
         for stream in list(self._watchers[plural]):
@@ -82,11 +88,11 @@ def _handler(api: FakeApi) -> type[BaseHTTPRequestHandler]:
             elif plural in PLURALS and "watch=true" in query:
                 self._stream(plural)
             elif plural in PLURALS:
-                self._respond_json(
-                    200, {"items": api.objects[plural], "metadata": {"resourceVersion": str(api.revision)}}
-                )
+                items = [_summarize(plural, obj) for obj in api.objects[plural]]
+                self._respond_json(200, {"items": items, "metadata": {"resourceVersion": str(api.revision)}})
             else:
-                self._respond_json(*api.responses.get(("GET", path), (404, {"message": "not found"})))
+                code, obj = api.responses.get(("GET", path), (404, {"message": "not found"}))
+                self._respond_json(code, _summarize(path.rpartition("/")[0].rpartition("/")[2], obj))
 
         def _write(self) -> None:
             body = self.rfile.read(int(self.headers.get("Content-Length", 0))).decode()

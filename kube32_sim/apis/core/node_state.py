@@ -63,8 +63,7 @@ def get_node_type_name(node: JsonObject) -> str:
 def reports_free_resources(node: JsonObject) -> bool:
     """Return whether a node's labels or resources identify it as a kube32 board.
 
-    A board reports only its free resources in `status.allocatable`, unlike a regular node. Keep `reportsFree` in the
-    web page's `objects.js` in sync with this function.
+    A board reports only its free resources in `status.allocatable`, unlike a regular node.
     """
     labels = node["metadata"].get("labels") or {}
     status = node.get("status") or {}
@@ -85,7 +84,7 @@ def list_constant_resources(node: JsonObject) -> tuple[str, ...]:
     """Return the resources from whose `status.allocatable` a board does not subtract its running pods.
 
     Newer kube32 firmware reports constant memory and PSRAM, and puts the free memory in an annotation. It still reports
-    only the pins and buses that are free. Keep `constantMemory` in the web page's `objects.js` in sync with this.
+    only the pins and buses that are free.
     """
     return MEMORY_RESOURCES if MEMORY_FREE_ANNOTATION in (node["metadata"].get("annotations") or {}) else ()
 

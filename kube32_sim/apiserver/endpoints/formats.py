@@ -7,7 +7,7 @@ then converts to the encoding that the client requested.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import replace
 from functools import lru_cache
 from typing import Any, Protocol
@@ -40,6 +40,7 @@ class VersioningCodec:
     def __init__(self, table: ResourceTable, *, omits_managed_fields: bool = False) -> None:
         self._table = table
         self.omits_managed_fields = omits_managed_fields
+        self.key: Hashable = omits_managed_fields  # equal for codecs that produce identical output
 
     def _is_storage_version(self, resource_type: ResourceType) -> bool:
         """Return whether objects can be served in this resource type's version without conversion."""
@@ -124,7 +125,7 @@ class JsonFormat:
     items_key = "items"
 
     def __init__(self, codec: VersioningCodec) -> None:
-        self.key = ("json", codec.omits_managed_fields)
+        self.key = ("json", codec.key)
         self._codec = codec
 
     def encode_object(self, resource_type: ResourceType, stored: StoredObject) -> bytes:
@@ -166,7 +167,7 @@ class MetadataFormat:
     items_key = "items"
 
     def __init__(self, codec: VersioningCodec, version: str) -> None:
-        self.key = ("metadata", version, codec.omits_managed_fields)
+        self.key = ("metadata", version, codec.key)
         self._codec = codec
         self._version = version
 
@@ -207,7 +208,7 @@ class TableFormat:
         *,
         upper_case: bool = False,
     ) -> None:
-        self.key = ("table", include, version, upper_case, codec.omits_managed_fields)
+        self.key = ("table", include, version, upper_case, codec.key)
         self._upper_case = upper_case
         self._codec = codec
         self._clock = clock

@@ -19,6 +19,7 @@ from kube32_sim.apiserver.endpoints.responses import JSON_HEADERS, build_warning
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 
 if TYPE_CHECKING:
+    from kube32_sim.apiserver.endpoints.formats import VersioningCodec
     from kube32_sim.apiserver.endpoints.watch import WatchStream
 
 
@@ -41,6 +42,7 @@ class RequestContext:
         input_size: Size of the request body in bytes, set when it is read (see `WriteRequest.size`).
         observed_revision: The newest revision that the response exposes, or 0 for the store's current revision.
         stale_reason: Why the data read may be out of date, if it is.
+        codec: Replaces the server's codec for this request, if set.
         stream: A factory that replaces `WatchStream` for this request, if set.
         watch: The stream of a watch request, once it has been created.
         open_stream: The watch, followed log or session, once it has been created.
@@ -52,6 +54,7 @@ class RequestContext:
 
     __slots__ = (
         "accepted",
+        "codec",
         "info",
         "input_size",
         "is_cut_off",
@@ -88,6 +91,7 @@ class RequestContext:
         self.stale_reason = ""
         self.strict = False
         self.input_size = 0
+        self.codec: VersioningCodec | None = None
         self.stream: Callable[..., WatchStream] | None = None
         self.watch: WatchStream | None = None
         self.open_stream: ResponseStream | None = None

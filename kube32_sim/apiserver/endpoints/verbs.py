@@ -155,7 +155,7 @@ class ResourceHandler:
         return True
 
     def _select_codec(self, context: RequestContext) -> VersioningCodec:
-        return self._strict_codec if context.strict else self._codec
+        return context.codec or (self._strict_codec if context.strict else self._codec)
 
     def _select_format(self, context: RequestContext, *, is_list: bool) -> ResponseFormat:
         accepted = context.accepted

@@ -4,7 +4,7 @@ The files contain no cluster data, so they need no authentication; the page call
 They are loaded into a dictionary on first use, so request paths never reach the file system.
 
 The page is plain JavaScript, without a build step. Browsers allow six connections per server, so it watches only
-nodes, pods and Events, and polls everything else.
+nodes, pods and Events, and polls everything else. `freshness.js` decides whether the page may call itself live.
 """
 
 from __future__ import annotations
@@ -65,7 +65,9 @@ def serve_file(request: web.BaseRequest, path: str) -> web.Response:
     if request.method not in ("GET", "HEAD"):
         raise method_not_allowed()
     if path == ROOT:
-        return web.Response(status=308, headers={"Location": "ui/"})  # relative, to work behind a proxy
+        query = request.rel_url.raw_query_string
+        location = f"ui/?{query}" if query else "ui/"  # relative, to work behind a proxy
+        return web.Response(status=308, headers={"Location": location})
     file = load_files().get(path)
     if file is None:
         return build_plain_not_found_response()

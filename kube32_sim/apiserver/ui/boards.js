@@ -1,7 +1,7 @@
 // Node cards, for small clusters. Each card is created once and then updated in place.
 
 import { $, h, setText, set, sync } from "./dom.js";
-import { abnormalConditions, describeKind } from "./health.js";
+import { abnormalConditions, describeKind, sortByHealth } from "./health.js";
 import { drawHeartbeat } from "./heartbeats.js";
 import { compareNames } from "./kinds.js";
 import { objectLink } from "./location.js";
@@ -23,12 +23,12 @@ export class Boards {
     this.focus = new RovingFocus(this.list);
   }
 
-  /** Show the cards of the named nodes. Existing cards are updated only if `isDirty(name)`. */
+  /** Show the cards of the named nodes, problems first. Existing cards are updated only if `isDirty(name)`. */
   draw(names, isDirty) {
     const maxPods = names.length <= FEW_NODES ? MAX_PODS_ON_FEW_NODES : MAX_PODS;
     const resized = maxPods !== this.maxPods;
     this.maxPods = maxPods;
-    sync(this.list, names, (name) => this.create(name), (element, name) => {
+    sync(this.list, sortByHealth(names, this.state.nodes), (name) => this.create(name), (element, name) => {
       if (resized || isDirty(name) || !element.dataset.state) this.update(element.card);
     });
     this.focus.refresh();

@@ -1,24 +1,26 @@
 // Display the cluster's time and profile, which the Clock object reports, and advance a virtual or ticking clock.
 
+import { isDenied } from "./api.js";
 import { $, setText } from "./dom.js";
+import { Poller } from "./poller.js";
+import { formatTime } from "./quantities.js";
 import { showError } from "./widgets.js";
 
 const PATH = "apis/sim.kube32.io/v1alpha1/clocks/cluster";
 const PROFILE_LABEL = "sim.kube32.io/profile";
 const FIRMWARE_LABEL = "sim.kube32.io/firmware";
-const POLL_INTERVAL_MS = 1000; // other clients can also advance a virtual clock
+const UNREADABLE_INTERVAL_MS = 5000;
 
-/** Calls onDraw(now) whenever it shows the time, and onFirmware(name) whenever it has read the Clock. */
+/**
+ * Shows only times that the server has reported, so it stands still when the server does.
+ * Calls onTime(now) whenever it has a time, and onAdvanced() after the user's advance.
+ */
 export class Clock {
-  constructor(api, onDraw, onFirmware) {
-    this.onFirmware = onFirmware;
-    this.onDraw = onDraw;
-    this.api = api;
-    this.mode = "";
-    this.speed = 1; // simulated seconds per real second
-    this.clusterTime = 0; // cluster time at the last sync, in Unix milliseconds
-    this.syncedAt = 0; // performance.now() at the last sync
-    this.polledAt = 0;
+  constructor(api, onTime, onAdvanced) {
+    Object.assign(this, { api, onTime, onAdvanced });
+    this.time = 0;
+    this.isReadable = false;
+    this.poller = new Poller("clock", (signal) => this.load(signal), 0);
     for (const button of document.querySelectorAll("[data-advance]")) {
       button.addEventListener("click", () => this.advance(button.dataset.advance));
     }
@@ -28,79 +30,65 @@ export class Clock {
     });
   }
 
-  /** Return the cluster time in Unix milliseconds, or 0 before the first sync. */
+  /** Return the cluster time in Unix milliseconds, or 0 if it is unknown. */
   now() {
-    if (!this.clusterTime) return 0;
-    return this.clusterTime + this.speed * (performance.now() - this.syncedAt);
+    return this.time;
   }
 
-  get canAdvance() {
-    return this.mode === "Virtual" || this.mode === "Ticking";
-  }
-
-  async refresh() {
-    if (this.polling) return;
-    this.polling = true;
+  async load(signal) {
+    let clock = null;
     try {
-      const { metadata, status } = await this.api.request("GET", PATH);
-      this.applyStatus(status);
-      const { [PROFILE_LABEL]: profile = "–", [FIRMWARE_LABEL]: firmware } = metadata.labels ?? {};
-      setText($("server-profile"), firmware ? `${profile} ${firmware}` : profile);
-      this.onFirmware(firmware);
-    } catch {
-      // The watches already report connection errors.
-    } finally {
-      this.polling = false;
-      this.polledAt = performance.now();
+      clock = await this.api.find(PATH, { signal });
+    } catch (error) {
+      if (!isDenied(error)) throw error;
     }
+    this.isReadable = Boolean(clock);
+    const { [PROFILE_LABEL]: profile = "–", [FIRMWARE_LABEL]: firmware } = clock?.metadata.labels ?? {};
+    setText($("server-profile"), firmware ? `${profile} ${firmware}` : profile);
+    this.poller.intervalMs = clock ? 0 : UNREADABLE_INTERVAL_MS;
+    this.draw(clock?.status ?? {});
   }
 
-  /** Refresh a virtual clock after a watch event, which may mean that it was advanced. */
-  refreshIfVirtual() {
-    if (this.canAdvance && performance.now() - this.polledAt > 100) this.refresh();
-  }
-
-  tick() {
-    if (this.canAdvance && performance.now() - this.polledAt > POLL_INTERVAL_MS) this.refresh();
-    this.draw();
-  }
-
-  applyStatus(status) {
-    this.mode = status.mode;
-    this.speed = status.mode === "Virtual" ? 0 : Number(status.speed ?? 1);
-    this.clusterTime = Date.parse(status.now);
-    this.syncedAt = performance.now();
-    this.draw();
-  }
-
-  /** Use the time of another response, or none, for a user who may not read the Clock and so does not know its speed. */
+  /** Use the time of another response, or none, for a user who may not read the Clock. */
   fallBackTo(time) {
-    if (this.mode) return;
-    this.speed = 0;
-    this.clusterTime = time ? Date.parse(time) : 0;
-    this.onDraw(this.now());
+    if (!this.isReadable) this.setTime(time);
   }
 
-  draw() {
-    if (!this.mode) return;
-    const time = new Date(this.now()).toISOString();
-    setText($("now"), `${time.slice(0, 10)} ${time.slice(11, 19)} UTC`);
-    $("now").dateTime = time;
-    const speed = this.mode === "Ticking" && this.speed !== 1 ? ` at ${this.speed}x speed` : "";
-    setText($("mode"), `${this.mode.toLowerCase()} clock${speed}`);
-    $("advance").hidden = !this.canAdvance;
-    this.onDraw(this.now());
+  setTime(time) {
+    this.time = time ? Date.parse(time) : 0;
+    this.onTime(this.time);
+  }
+
+  draw({ mode, now = "", speed = "1" }) {
+    setText($("now"), now && `${formatTime(now)} UTC`);
+    $("now").dateTime = now;
+    setText($("mode"), mode ? `${mode.toLowerCase()} clock${speed === "1" ? "" : ` at ${speed}x speed`}` : "");
+    $("advance").hidden = !["Virtual", "Ticking"].includes(mode);
+    if (now) this.setTime(now);
   }
 
   async advance(duration) {
-    setText($("advanced"), `Advancing by ${duration}…`);
+    const focused = document.activeElement;
+    drawProgress(`Advancing by ${duration}…`, true);
     try {
       const body = { apiVersion: "sim.kube32.io/v1alpha1", kind: "ClockAdvance", spec: { duration } };
-      this.applyStatus((await this.api.send("POST", `${PATH}/advance`, body)).status);
-      setText($("advanced"), `Advanced by ${duration}`);
+      const { status } = await this.api.change("POST", `${PATH}/advance`, body);
+      this.poller.stop(); // Its answer may be older.
+      this.draw(status);
+      drawProgress(`Advanced by ${duration}`, false);
+      this.onAdvanced();
     } catch (error) {
-      setText($("advanced"), "");
-      showError(error.message);
+      drawProgress("", false);
+      showError("Could not advance the clock", error);
     }
+    // A button loses the focus when it is disabled.
+    if (document.activeElement === document.body) focused.focus({ preventScroll: true });
   }
+}
+
+/** Only screen readers need to be told that an advance has ended. */
+function drawProgress(text, isRunning) {
+  setText($("advanced"), text);
+  $("advanced").classList.toggle("hidden", !isRunning);
+  for (const button of $("advance").querySelectorAll("button")) button.disabled = isRunning;
 }

@@ -1,11 +1,12 @@
 // The detail view of the selected object.
 
-import { ApiError } from "./api.js";
+import { isDenied } from "./api.js";
 import { comparePods } from "./boards.js";
-import { $, h, setText, set } from "./dom.js";
+import { $, h, setText, set, sync } from "./dom.js";
 import { summarizeDevice, summarizeFirmwareRollout } from "./hardware.js";
-import { formatRef, objectPath, parseRef } from "./kinds.js";
+import { KINDS, formatRef, objectPath, parseRef } from "./kinds.js";
 import { applyNodeState, podRecord } from "./objects.js";
+import { patchChildren } from "./patch.js";
 import { Poller } from "./poller.js";
 import { rolloutProgress } from "./rollouts.js";
 import { loadEndpoints, summarizeService } from "./services.js";
@@ -17,7 +18,7 @@ const POLL_INTERVAL_MS = 1500;
 
 /**
  * Each tab's `render({api, state, clock, ref, object, pods, endpoints, signal})` returns its elements. `pods` are the
- * records of the pods that belong to the object, and `endpoints` are those of a Service's endpoints, or null. `object`
+ * records of the pods that belong to the object, or null, and `endpoints` are those of a Service's endpoints, or null. `object`
  * is null if it was deleted, which only the tabs that show history accept. A tab is not offered for the kind that it `omits`.
  */
 const TABS = new Map([
@@ -43,13 +44,13 @@ export class Details {
     this.tab = "";
     this.opener = null;
     this.body = $("details-body");
-    this.poller = new Poller((signal) => this.load(signal), POLL_INTERVAL_MS);
+    this.poller = new Poller("details", (signal) => this.load(signal), POLL_INTERVAL_MS);
     for (const [tab, { title }] of TABS) {
       const attributes = { type: "button", role: "tab", id: `tab-${tab}`, "aria-controls": this.body.id };
       $("tabs").append(h("button", { ...attributes, onclick: () => page.update({ tab }) }, title));
     }
     $("tabs").addEventListener("keydown", (event) => this.onTabKey(event));
-    $("log-controls").addEventListener("change", () => this.poller.refresh());
+    $("log-controls").addEventListener("change", () => this.reload());
     $("close-details").addEventListener("click", () => this.close());
     document.addEventListener("keydown", (event) => {
       // In the filter, Escape clears the text.
@@ -86,8 +87,12 @@ export class Details {
     }
     set(this.body, "aria-labelledby", `tab-${tab}`);
     $("log-controls").hidden = true;
+    this.reload();
+  }
+
+  reload() {
     this.body.replaceChildren(emptyNote("Loading…"));
-    this.poller.refresh();
+    if (!document.hidden) this.poller.refresh();
   }
 
   select(selected) {
@@ -106,6 +111,7 @@ export class Details {
     setText($("details-title"), this.ref.name);
     setText($("details-state"), "");
     $("log-previous").checked = false;
+    sync($("log-source"), []);
     $("details-title").focus();
   }
 
@@ -113,39 +119,53 @@ export class Details {
     const { api, state, clock, ref } = this;
     if (!ref) return;
     const tab = TABS.get(this.tab);
+    let object;
     let content;
     try {
-      const object = await this.getObject(signal);
+      object = await api.find(objectPath(ref), { query: { simSummary: true }, signal });
       const endpoints = object && ref.kind === "Service" ? await loadEndpoints(api, state, ref, signal) : null;
-      if (signal.aborted) return;
       this.drawState(object, endpoints);
       if (object || tab.showsHistory) {
-        content = await tab.render({ api, state, clock, ref, object, pods: this.listPods(object, endpoints), endpoints, signal });
+        const pods = await this.listPods(object, endpoints, signal);
+        signal.throwIfAborted();
+        content = await tab.render({ api, state, clock, ref, object, pods, endpoints, signal });
       } else {
         content = [emptyNote(`This ${ref.kind} does not exist. If it was deleted, see Events and Why.`)];
       }
     } catch (error) {
+      if (!error.code) throw error; // Any answer of the server replaces the old content.
+      if (object === undefined) setText($("details-state"), "");
       content = [h("p", { class: "error" }, error.message)];
     }
     if (!signal.aborted) this.drawBody(content);
   }
 
-  async getObject(signal) {
-    try {
-      return await this.api.request("GET", objectPath(this.ref), { signal });
-    } catch (error) {
-      if (error instanceof ApiError && error.code === 404) return null;
-      throw error;
-    }
+  /** Return the records of the object's pods, or null if the user may not list them. */
+  async listPods(object, endpoints, signal) {
+    const { kind, namespace, name } = this.ref;
+    if (!object || kind === "FirmwareRollout") return [];
+    if (kind === "Pod") return [podRecord(object)];
+    const pods = this.state.hasPodsOf(namespace) ? [...this.state.pods.values()] : await this.requestPods(signal);
+    const endpointNames = new Set(endpoints?.map(({ pod }) => pod?.name));
+    const belongs = (pod) => {
+      if (kind === "Node") return pod.node === name;
+      if (endpoints) return pod.namespace === namespace && endpointNames.has(pod.name);
+      return pod.owner && formatRef(pod.owner) === this.selected;
+    };
+    return pods && pods.filter(belongs).sort(comparePods);
   }
 
-  listPods(object, endpoints) {
-    const { kind, name } = this.ref;
-    if (!object) return [];
-    if (kind === "Pod") return [podRecord(object)];
-    if (endpoints) return endpoints.flatMap(({ pod }) => (pod && this.state.pods.get(`${pod.namespace}/${pod.name}`)) ?? []);
-    if (kind === "Node") return [...this.state.podsOnNode(name).values()].sort(comparePods);
-    return [...this.state.pods.values()].filter((pod) => pod.owner && formatRef(pod.owner) === this.selected).sort(comparePods);
+  /** Ask for pods that the page's watch does not cover. */
+  async requestPods(signal) {
+    const { kind, namespace, name } = this.ref;
+    const query = { simSummary: true, ...(kind === "Node" && { fieldSelector: `spec.nodeName=${name}` }) };
+    try {
+      const { items } = await this.api.request("GET", this.api.collectionPath(KINDS.get("Pod"), namespace), { query, signal });
+      return items.map(podRecord).map((pod) => applyNodeState(pod, this.state.nodes.get(pod.node)));
+    } catch (error) {
+      if (isDenied(error)) return null;
+      throw error;
+    }
   }
 
   drawState(object, endpoints) {
@@ -175,22 +195,17 @@ export class Details {
     return { tone: pod.tone, text: `${pod.shown}, ${pod.ready} ready` };
   }
 
-  /** Replace the body's elements that have changed, keeping the user's focus, text selection and scroll position. */
+  /** Update the body, keeping the user's focus, text selection and scroll position. */
   drawBody(content) {
     const { body } = this;
-    if (!getSelection().isCollapsed && body.contains(getSelection().anchorNode)) return;
-    const followsLog = this.tab === "logs" && body.scrollTop + body.clientHeight >= body.scrollHeight - 1;
+    const isAtEnd = body.scrollTop + body.clientHeight >= body.scrollHeight - 1;
+    const isSelecting = !getSelection().isCollapsed && body.contains(getSelection().anchorNode);
     const focused = body.contains(document.activeElement) ? document.activeElement : null;
-    const before = [...body.children];
-    content.forEach((element, index) => {
-      if (!before[index]) body.append(element);
-      else if (!before[index].isEqualNode(element)) before[index].replaceWith(element);
-    });
-    for (const element of before.slice(content.length)) element.remove();
-    if (focused && !focused.isConnected) {
-      const successor = [...body.querySelectorAll("a, button:enabled")].find((element) => element.isEqualNode(focused));
+    patchChildren(body, content);
+    if (focused && (!focused.isConnected || focused.disabled)) {
+      const successor = [...body.querySelectorAll("a")].find((link) => link.isEqualNode(focused));
       (successor ?? body).focus({ preventScroll: true });
     }
-    if (followsLog) body.scrollTop = body.scrollHeight;
+    if (this.tab === "logs" && isAtEnd && !isSelecting) body.scrollTop = body.scrollHeight;
   }
 }

@@ -46,3 +46,15 @@ export function sync(parent, keys, create, update) {
   const successor = focused.isConnected ? focused : (parent.closest("li") ?? parent).querySelector("a");
   successor?.focus({ preventScroll: true });
 }
+
+/** Ignore the second click of a double-click if the first one has moved something else under the pointer. */
+export function ignoreStrayDoubleClicks() {
+  let firstTarget = null;
+  const check = (event) => {
+    if (event.detail <= 1 && event.type === "mousedown") firstTarget = event.target;
+    if (event.detail <= 1 || event.target === firstTarget) return;
+    event.preventDefault();
+    event.stopPropagation();
+  };
+  for (const type of ["mousedown", "click"]) document.addEventListener(type, check, { capture: true });
+}

@@ -34,6 +34,17 @@ export function nodeHealth(node, pods) {
   return { state: ready ? readyState : "bad", text: words.join(", ") };
 }
 
+/** A node with a fault counts even while it is connected, so that a flapping node keeps its place in a list. */
+export function isFailing(node) {
+  return Boolean(node.fault || node.forecast?.late) || node.health.state === "bad";
+}
+
+/** Return the names of nodes with the failing ones first, and then those with other problems. */
+export function sortByHealth(names, nodes) {
+  const rank = (name) => (isFailing(nodes.get(name)) ? 0 : 1 + Number(nodes.get(name).health.state === "good"));
+  return names.toSorted((a, b) => rank(a) - rank(b));
+}
+
 /** Describe a node as in "esp32-s3 · control plane". */
 export function describeKind(node) {
   return [node.board, node.controlPlane && "control plane"].filter(Boolean).join(" · ");
@@ -50,11 +61,12 @@ export function abnormalConditions(node) {
 
 /** Return the percentage that is used, and the formatted amounts, for each resource that the node has. */
 export function nodeUsage(node) {
+  if (!node.free) return []; // Some of its pods are unknown.
   return RESOURCES.flatMap((resource, index) => {
     const title = node.reportsFree ? resource.title : resource.ordinary;
     const capacity = node.capacity[index];
     if (!title || !capacity) return [];
-    const free = node.free[index] ?? 0;
+    const free = node.free[index];
     const percent = Math.min(100, Math.max(0, Math.round((100 * (capacity - free)) / capacity)));
     const format = (amount) => formatAmount(amount, resource);
     return [{ title, percent, used: format(Math.max(0, capacity - free)), free: format(free), capacity: format(capacity) }];

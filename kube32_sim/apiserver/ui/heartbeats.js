@@ -18,21 +18,21 @@ export class Heartbeats {
     this.state = state;
     this.api = api;
     this.clock = clock;
-    this.poller = new Poller((signal) => this.load(signal), IDLE_INTERVAL_MS);
+    this.poller = new Poller("countdowns", (signal) => this.load(signal), IDLE_INTERVAL_MS);
   }
 
   async load(signal) {
     let items = [];
     try {
-      ({ items } = await this.api.request("GET", PATH, { signal }));
+      items = (await this.api.find(PATH, { signal }))?.items ?? [];
       $("no-forecasts").hidden = true;
     } catch (error) {
-      if (!isDenied(error)) return; // Keep the last forecasts. The watches report connection errors.
+      if (!isDenied(error)) throw error;
       $("no-forecasts").hidden = false;
     }
     // No watch reports a renewal, unless it makes a failed node ready again.
     const mayRenew = items.some(({ status }) => status.external || status.deadlines?.[0]?.type === "NotReady");
-    const needsTime = items.length > 0 && !this.clock.mode;
+    const needsTime = items.length > 0 && !this.clock.isReadable;
     this.poller.intervalMs = mayRenew || needsTime ? items.length * INTERVAL_PER_FORECAST_MS : IDLE_INTERVAL_MS;
     this.clock.fallBackTo(items[0]?.metadata.creationTimestamp);
     this.state.listForecasts(items);

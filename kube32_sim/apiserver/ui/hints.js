@@ -1,5 +1,6 @@
 // The server's hints about pending pods, such as a request that exceeds every board.
 
+import { isRefusal } from "./api.js";
 import { $, sync } from "./dom.js";
 import { displayName } from "./kinds.js";
 import { Poller } from "./poller.js";
@@ -12,7 +13,7 @@ export class Hints {
     this.api = api;
     this.pods = [];
     this.signature = "";
-    this.poller = new Poller((signal) => this.load(signal), Infinity);
+    this.poller = new Poller("hints", (signal) => this.load(signal), Infinity);
   }
 
   /** Choose the pending pods to ask about: those with the largest memory requests, and one for each distinct request. */
@@ -30,8 +31,9 @@ export class Hints {
       try {
         const { hints = [] } = await explain(this.api, pod, signal);
         texts.push(...hints.map((hint) => `${displayName(pod)}: ${hint}`));
-      } catch {
-        // The pod is gone, or the user may not create Explanations. The pod's Why tab shows the error.
+      } catch (error) {
+        // If the pod is gone, or the user may not create Explanations, the pod's Why tab says so.
+        if (!isRefusal(error)) throw error;
       }
     }
     sync($("hints"), texts, callout);

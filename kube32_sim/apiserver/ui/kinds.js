@@ -12,6 +12,8 @@ export const KINDS = new Map([
   ["FirmwareRollout", { api: "apis/kube32.io/v1", plural: "firmwarerollouts", namespaced: false }],
 ]);
 
+export const EVENTS = { api: "api/v1", plural: "events", namespaced: true };
+
 /** Format a reference as `node/NAME` or `pod/NAMESPACE/NAME`. */
 export function formatRef({ kind, namespace, name }) {
   const prefix = kind.toLowerCase();

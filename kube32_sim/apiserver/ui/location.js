@@ -3,59 +3,81 @@
 import { h, set } from "./dom.js";
 import { formatRef } from "./kinds.js";
 
-const DEFAULTS = { filter: "", only: "all", view: "auto", color: "state", selected: "", tab: "status" };
+const DEFAULTS = { namespace: "", filter: "", only: "all", view: "auto", color: "state", selected: "", tab: "status" };
+const STEPS = ["namespace", "only", "selected"]; // the settings that Back undoes, unlike single keystrokes in the filter
+const LINKS = "a[data-ref], a[data-only]";
 
-/** Holds the `settings`, and calls onChange() when they change. */
+let settings = readSettings();
+
+/** Calls onChange() when the `settings` change. */
 export class PageLocation {
   constructor(onChange) {
     this.onChange = onChange;
-    this.settings = readSettings();
     addEventListener("popstate", () => {
-      this.settings = readSettings();
-      onChange();
+      const { filter, view, color } = settings;
+      this.apply({ ...readSettings(), filter, view, color }, "replaceState");
     });
     document.addEventListener("click", (event) => {
-      const link = event.target.closest("a[data-ref], a[data-only]");
+      const link = event.target.closest(LINKS);
       if (!link || event.ctrlKey || event.metaKey || event.shiftKey) return; // these open a new tab or window
       event.preventDefault();
-      if (link.dataset.only) this.update({ only: link.dataset.only, filter: "" });
-      else this.update({ selected: link.dataset.ref, tab: link.dataset.tab ?? DEFAULTS.tab });
+      this.update(readChanges(link));
     });
   }
 
-  /** Change some settings. Only `selected` and `only` add a history entry, so that Back does not undo single keystrokes. */
+  get settings() {
+    return settings;
+  }
+
   update(changes) {
-    const before = this.settings;
-    this.settings = { ...before, ...changes };
-    const url = location.pathname + formatQuery(this.settings);
-    if (this.settings.selected === before.selected && this.settings.only === before.only) history.replaceState(null, "", url);
-    else history.pushState(null, "", url);
+    const next = { ...settings, ...changes };
+    this.apply(next, STEPS.some((name) => next[name] !== settings[name]) ? "pushState" : "replaceState");
+  }
+
+  apply(next, historyMethod) {
+    const linksChange = Object.keys(next).some((name) => next[name] !== settings[name] && !["selected", "tab"].includes(name));
+    settings = next;
+    history[historyMethod](null, "", location.pathname + formatQuery(settings));
+    // A map has thousands of links to objects, which do not depend on the selection.
+    for (const link of document.querySelectorAll(linksChange ? LINKS : "a[data-only]")) drawHref(link);
     this.onChange();
   }
 }
 
 function readSettings() {
   const query = new URLSearchParams(location.search);
-  return Object.fromEntries(Object.entries(DEFAULTS).map(([name, fallback]) => [name, query.get(name) ?? fallback]));
+  const read = Object.fromEntries(Object.entries(DEFAULTS).map(([name, fallback]) => [name, query.get(name) ?? fallback]));
+  // Dots would lead the page's requests, and the user's token, to another path.
+  return /^[a-z\d-]*$/.test(read.namespace) ? read : { ...read, namespace: "" };
 }
 
-function formatQuery(settings) {
-  const changed = Object.entries(settings).filter(([name, value]) => value !== DEFAULTS[name]);
+/** Return the settings that a link changes. */
+function readChanges({ dataset }) {
+  return dataset.only ? { only: dataset.only } : { selected: dataset.ref, tab: dataset.tab ?? DEFAULTS.tab };
+}
+
+/** Point a link to where a click leads, so that it keeps the other settings if it is copied or opened in a new tab. */
+export function drawHref(link) {
+  set(link, "href", formatQuery({ ...settings, ...readChanges(link) }) || "./");
+}
+
+function formatQuery(values) {
+  const changed = Object.entries(values).filter(([name, value]) => value !== DEFAULTS[name]);
   const query = new URLSearchParams(changed).toString().replaceAll("%2F", "/");
   return query && `?${query}`;
 }
 
 /** Create a link that opens the details of `ref`, which is {kind, namespace, name}. */
 export function objectLink(ref, attributes = {}, ...children) {
-  const selected = formatRef(ref);
-  const query = formatQuery({ selected, tab: attributes["data-tab"] ?? DEFAULTS.tab });
-  return h("a", { href: query, "data-ref": selected, ...attributes }, ...children);
+  const link = h("a", { "data-ref": formatRef(ref), ...attributes }, ...children);
+  drawHref(link);
+  return link;
 }
 
 /** Change the tab that an `objectLink` opens. */
 export function setLinkTab(link, tab = DEFAULTS.tab) {
   set(link, "data-tab", tab);
-  set(link, "href", formatQuery({ selected: link.dataset.ref, tab }));
+  drawHref(link);
 }
 
 /** Mark the links inside `container` that point to the selected object. */

@@ -1,46 +1,68 @@
 // Entry point. Watches update the state, and changes are rendered in the next animation frame.
 
+import { Access } from "./access.js";
 import { Api } from "./api.js";
 import { Clock } from "./clock.js";
 import { Details } from "./details.js";
-import { $, setText, set } from "./dom.js";
+import { $, ignoreStrayDoubleClicks } from "./dom.js";
+import { Freshness } from "./freshness.js";
 import { createDeviceList, createFirmwareList } from "./hardware.js";
 import { Heartbeats, drawTimers } from "./heartbeats.js";
 import { Hints } from "./hints.js";
+import { EVENTS, KINDS } from "./kinds.js";
 import { Layout } from "./layout.js";
 import { PageLocation, markSelected } from "./location.js";
 import { Nodes } from "./nodes.js";
 import { Panels } from "./panels.js";
+import { Poller } from "./poller.js";
 import { Preview } from "./preview.js";
 import { createServiceList } from "./services.js";
 import { State } from "./state.js";
 import { setUpTheme } from "./theme.js";
-import { ExclusiveWatch } from "./exclusive-watch.js";
 import { Watch } from "./watch.js";
 import { createWorkloadList } from "./workloads.js";
 
-const PAUSE_DELAY_MS = 2000; // hidden pages close their watches, because browsers limit connections per server
+const WATCH_LOCK = "kube32-sim-watches";
 
 setUpTheme();
+ignoreStrayDoubleClicks();
 const api = new Api();
-const clock = new Clock(api, drawTimers, (firmware) => state.setFirmware(firmware));
+const clock = new Clock(api, onTime, pollSoon);
 const dirty = { all: false, settings: false, waiting: false, events: false, nodes: new Set() };
 const state = new State(onChange);
 const page = new PageLocation(onNavigate);
 const nodes = new Nodes(state, api, page, clock);
-const detailView = new Details(state, api, page, clock);
+const details = new Details(state, api, page, clock);
+const heartbeats = new Heartbeats(state, api, clock);
 const devices = createDeviceList(state, api);
-const polled = [
-  new Heartbeats(state, api, clock),
-  devices,
-  createFirmwareList(api),
-  createWorkloadList(state, api),
-  createServiceList(state, api, devices),
-];
+const lists = [devices, createFirmwareList(api), createWorkloadList(state, api), createServiceList(state, api, devices)];
 const panels = new Panels(state, clock);
 const layout = new Layout(state, clock, onNavigate);
 const hints = new Hints(api);
 new Preview(api);
+
+const nodeWatch = new Watch(api, KINDS.get("Node"), {
+  list: (items) => state.listNodes(items),
+  event: (type, object) => state.nodeEvent(type, object),
+});
+const podWatch = new Watch(api, KINDS.get("Pod"), {
+  list: (items) => state.listPods(items, api.namespace),
+  event: (type, object) => state.podEvent(type, object),
+});
+const eventWatch = new Watch(api, EVENTS, {
+  list: (items) => state.listEvents(items),
+  event: (type, object) => state.eventEvent(type, object),
+});
+const watches = [nodeWatch, podWatch, eventWatch];
+const access = new Access(api, page, watches, forgetAll);
+const server = new Poller("server", () => api.probe(), 0);
+const freshness = new Freshness(server, () => access.listRequired());
+freshness.add($("cluster"), [nodeWatch, podWatch, heartbeats.poller, clock.poller]);
+freshness.add($("waiting").closest("section"), [podWatch, hints.poller]);
+freshness.add($("details"), [details.poller, nodeWatch, podWatch]);
+freshness.add($("activity"), [eventWatch]);
+for (const list of lists) freshness.add(list.section, [...list.pollers, nodeWatch, podWatch]);
+const polled = [...freshness.pollers].filter((poller) => poller !== server && !watches.includes(poller));
 
 // Rendering
 
@@ -50,23 +72,32 @@ function onChange(kind, name) {
   if (kind === "node" || kind === "forecast") dirty.nodes.add(name);
   else dirty[kind] = true;
   frame ||= requestAnimationFrame(draw);
-  if (kind === "forecast") return; // Each renewal by a script would otherwise reload everything.
-  clock.refreshIfVirtual();
-  for (const { poller } of polled) poller.invalidate();
-  // A detail view that was opened from the URL may have loaded before the nodes and pods were listed.
-  if (kind === "all") detailView.poller.invalidate();
+  if (kind !== "forecast") pollSoon(); // Each renewal by a script would otherwise reload everything.
+}
+
+function onTime(now) {
+  drawTimers(now);
+  panels.drawAges();
+  nodes.map.drawCaption();
 }
 
 function onNavigate() {
+  if (api.namespace !== page.settings.namespace) {
+    api.namespace = $("namespace").value = page.settings.namespace;
+    forgetAll();
+  }
   nodes.drawControls();
-  detailView.navigate();
+  details.navigate();
   dirty.settings = true;
   frame ||= requestAnimationFrame(draw);
 }
 
 function draw() {
   frame = 0;
-  if (dirty.all) nodes.sort();
+  if (dirty.all) {
+    nodes.sort();
+    nodes.drawControls();
+  }
   if (dirty.all || dirty.settings || dirty.nodes.size || (dirty.waiting && nodes.showsPods)) {
     nodes.draw((name) => dirty.all || dirty.nodes.has(name));
     layout.drawProblems();
@@ -80,108 +111,74 @@ function draw() {
   if (dirty.all || dirty.settings || dirty.waiting || dirty.nodes.size) panels.drawTotals();
   dirty.all = dirty.settings = dirty.waiting = dirty.events = false;
   dirty.nodes.clear();
+  freshness.draw();
+  access.draw();
 }
 
-// Watches
+// Loading
 
-const watchStates = { nodes: "connecting", pods: "connecting", events: "connecting" };
-const details = {};
-const watches = [
-  watch("nodes", (items) => state.listNodes(items), (type, object) => state.nodeEvent(type, object)),
-  watch("pods", (items) => state.listPods(items), (type, object) => state.podEvent(type, object)),
-  new ExclusiveWatch(watch("events", (items) => state.listEvents(items), (type, object) => state.eventEvent(type, object))),
-];
+for (const poller of freshness.pollers) poller.addEventListener("change", () => onStatus(poller));
+for (const watch of watches) watch.addEventListener("interrupted", () => reset(polled)); // The server may be a new one.
 
-function watch(plural, list, event) {
-  return new Watch(api, `api/v1/${plural}`, {
-    list,
-    event,
-    state(status, detail) {
-      const before = watchStates[plural];
-      watchStates[plural] = status;
-      details[plural] = detail;
-      if (status === "live" && before !== "live" && plural === "nodes") clock.refresh();
-      if (status === "lost") api.groups = null; // The server may come back with another profile.
-      drawConnection();
-    },
-  });
+function onStatus(poller) {
+  // Connections that were open during an outage may be dead.
+  if (poller === server && server.status === "stale") reset([...watches, ...polled]);
+  // Bad news is shown at once, but "Live" only together with the data.
+  if (poller.status !== "live") freshness.draw();
+  frame ||= requestAnimationFrame(draw);
 }
 
-function drawConnection() {
-  const all = Object.keys(watchStates);
-  const denied = all.filter((resource) => watchStates[resource] === "denied");
-  const lost = all.filter((resource) => watchStates[resource] === "lost");
-  let [status, text] = ["connecting", "Connecting…"];
-  if (paused) [status, text] = ["paused", "Paused"];
-  else if (lost.length) [status, text] = ["lost", `Disconnected, retrying${formatRetryDelay(lost)}`];
-  else if (denied.length) [status, text] = ["denied", `Access denied: ${denied.join(", ")}`];
-  else if (all.every((resource) => watchStates[resource] === "live")) [status, text] = ["live", "Live"];
-  set(document.body, "data-connection", status);
-  setText($("connection"), text);
-  const messages = [...new Set(denied.map((resource) => details[resource].message))].join("\n");
-  $("access").hidden = !denied.length && !api.token;
-  setText($("access-status"), denied.length ? messages : "Signed in with a token until this tab is closed.");
-  $("token-form").hidden = !denied.length;
-  $("forget").hidden = !api.token;
+function pollSoon() {
+  for (const poller of polled) if (poller !== hints.poller) poller.invalidate();
 }
 
-/** Format the retry delay. It is not a live countdown, which screen readers would keep announcing. */
-function formatRetryDelay(lost) {
-  const seconds = Math.round((Math.max(...lost.map((resource) => details[resource])) - Date.now()) / 1000);
-  return seconds > 1 ? ` in ${seconds} s` : "";
+function reset(pollers) {
+  api.groups = null; // The server may come back with another profile.
+  for (const poller of pollers) poller.reset();
 }
 
-function startWatches() {
-  for (const watcher of watches) watcher.start();
-  for (const { poller } of polled) poller.refresh();
-}
-
-let paused = false;
-let pauseTimer = 0;
-document.addEventListener("visibilitychange", () => {
-  clearTimeout(pauseTimer);
-  if (document.hidden) {
-    pauseTimer = setTimeout(() => {
-      paused = true;
-      for (const watcher of watches) watcher.stop();
-      drawConnection();
-    }, PAUSE_DELAY_MS);
-  } else if (paused) {
-    paused = false;
-    startWatches();
-  }
-});
-addEventListener("online", startWatches);
-addEventListener("pagehide", () => watches.forEach((watcher) => watcher.stop())); // cached pages would hold connections
-addEventListener("pageshow", (event) => event.persisted && startWatches());
-
-// Authentication
-
-$("token-form").addEventListener("submit", (event) => {
-  event.preventDefault();
-  api.setToken($("token").value.trim());
-  $("token").value = "";
-  relist();
-});
-$("forget").addEventListener("click", () => {
-  api.setToken("");
+/** Start afresh, because another user or namespace has other objects. */
+function forgetAll() {
   state.reset();
-  relist();
-});
-
-/** List all objects again, because a different user may see different objects. */
-function relist() {
-  for (const watcher of watches) watcher.version = "";
-  detailView.poller.refresh();
-  startWatches();
+  for (const list of lists) list.clear();
+  reset([...watches, ...polled]);
+  tick();
 }
 
-setInterval(() => {
+function tick() {
+  if (freshness.paused) return;
+  for (const poller of server.status === "stale" ? [server] : freshness.pollers) poller.tick();
+}
+
+/** Browsers allow six connections per server for all their windows. So one window watches, and any others poll. */
+function acquireWatches(signal) {
+  const start = () => {
+    for (const watch of watches) {
+      watch.mayWatch = true;
+      watch.refresh();
+    }
+    return new Promise((resolve) => signal.addEventListener("abort", resolve));
+  };
+  for (const watch of watches) watch.mayWatch = false;
+  if (!navigator.locks) start(); // Web Locks need HTTPS or localhost.
+  else navigator.locks.request(WATCH_LOCK, { signal }, () => signal.aborted || start()).catch(() => {}); // hidden meanwhile
+}
+
+let visit = new AbortController();
+
+/** A hidden page makes no requests, and trusts none of its data when it is shown again. */
+function followVisibility() {
+  visit.abort();
+  freshness.paused = document.hidden;
+  reset(freshness.pollers);
+  freshness.draw();
   if (document.hidden) return;
-  clock.tick();
-  panels.tick();
-  nodes.map.drawCaption();
-  for (const { poller } of [...polled, hints, detailView]) poller.tick();
-}, 1000);
+  visit = new AbortController();
+  acquireWatches(visit.signal);
+  for (const poller of [server, ...polled]) poller.refresh();
+}
+
+document.addEventListener("visibilitychange", followVisibility);
+setInterval(tick, 1000);
 onNavigate();
-startWatches();
+followVisibility();

@@ -2,7 +2,7 @@
 
 import { Boards, comparePods } from "./boards.js";
 import { $, setText } from "./dom.js";
-import { pluralize } from "./health.js";
+import { abnormalConditions, describeKind, pluralize } from "./health.js";
 import { compareNames } from "./kinds.js";
 import { NodeMap } from "./map.js";
 import { RovingFocus } from "./roving.js";
@@ -14,6 +14,7 @@ const MAX_CARDS = 6;
 const MAX_TILES = 72;
 const MAX_PODS = 200;
 const POD_FILTERS = new Map([
+  ["all-pods", () => true],
   ["running-pods", (pod) => pod.tone === "good"],
   ["unready-pods", (pod) => !["good", "done"].includes(pod.tone)],
   ["pending-pods", (pod) => pod.pending],
@@ -55,11 +56,14 @@ export class Nodes {
   /** Show the nodes or pods that match the filter. Nodes that are already shown are updated only if `isDirty(name)`. */
   draw(isDirty) {
     const words = $("filter").value.toLowerCase().split(/\s+/).filter(Boolean);
-    const only = $("only").value;
+    const { only } = this;
+    if (this.state.denied.has("nodes")) $("only").value = only;
     const names = this.showsPods ? [] : this.sortedNames.filter((name) => this.matches(this.state.nodes.get(name), words, only));
     const pods = this.showsPods ? this.listPods(words, only) : [];
     const view = chooseView(names.length);
     setText($("boards-title"), this.showsPods ? "Pods" : "Nodes");
+    setText($("scope"), describeScope(this.state));
+    for (const option of $("only").options) option.disabled = this.state.denied.has("nodes") && !POD_FILTERS.has(option.value);
     $("view").hidden = this.showsPods;
     $("tiles-view").hidden = view !== "tiles";
     $("map-view").hidden = $("color").hidden = view !== "map";
@@ -71,13 +75,19 @@ export class Nodes {
     else this.drawCount("node", names.length, this.state.nodes.size);
   }
 
+  /** Return what to show. A user who may not list nodes sees pods instead. */
+  get only() {
+    const chosen = $("only").value;
+    return this.state.denied.has("nodes") && !POD_FILTERS.has(chosen) ? "all-pods" : chosen;
+  }
+
   get showsPods() {
-    return POD_FILTERS.has($("only").value);
+    return POD_FILTERS.has(this.only);
   }
 
   listPods(words, only) {
     const pods = [...this.state.pods.values()].filter(POD_FILTERS.get(only));
-    return pods.filter((pod) => includesAll([pod.key, pod.node, pod.shown], words)).sort(comparePods);
+    return pods.filter((pod) => includesAll([pod.node, ...describePod(pod)], words)).sort(comparePods);
   }
 
   drawPodList(pods) {
@@ -91,7 +101,8 @@ export class Nodes {
     const label = shown === all ? pluralize(all, noun) : `${shown} of ${pluralize(all, noun)}`;
     setText($("shown"), synced ? label : "");
     $("no-boards").hidden = shown > 0 || !synced;
-    setText($("no-boards"), all ? `No ${noun}s match the filter.` : `The cluster has no ${noun}s.`);
+    const place = noun === "pod" && this.state.namespace ? "namespace" : "cluster";
+    setText($("no-boards"), all ? `No ${noun}s match the filter.` : `The ${place} has no ${noun}s.`);
   }
 
   matches(node, words, only) {
@@ -100,8 +111,25 @@ export class Nodes {
     if (only === "unready" && node.ready === "True") return false;
     if (only === "scripts" && !node.scripted) return false;
     if (only === "pods" && pods.size === 0) return false;
-    return !words.length || includesAll([node.name, node.words, ...node.taints, ...pods.keys()], words);
+    return !words.length || includesAll([...describeNode(node), ...[...pods.values()].flatMap(describePod)], words);
   }
+}
+
+/** Return the texts in which the filter searches: what the page shows about a node, and what kubectl does. */
+function describeNode(node) {
+  const conditions = abnormalConditions(node).map(({ type, value }) => `${type}=${value}`);
+  return [node.name, node.words, describeKind(node), node.health.text, ...node.columns, ...conditions, ...node.taints, node.scripted ? "script" : ""];
+}
+
+function describePod(pod) {
+  return [pod.key, pod.shown, pod.phase, pod.ready, pod.unschedulable ? "Unschedulable" : "", pod.tone === "bad" ? "failing" : ""];
+}
+
+/** Say which pods are left out. */
+function describeScope({ denied, namespace }) {
+  if (denied.has("pods")) return denied.has("nodes") ? "" : "You may not list pods, so the nodes are shown without their pods and usage.";
+  if (!namespace) return denied.has("nodes") ? "You may not list nodes." : "";
+  return `Showing only the namespace ${namespace}${denied.has("nodes") ? ". You may not list nodes." : ", so the usage of nodes is unknown."}`;
 }
 
 function includesAll(texts, words) {

@@ -1,22 +1,17 @@
-// Reduce API objects to the records that the page displays.
+// Reduce API objects to the records that the page displays. Their `summary` is added by `features/dashboard.py`.
 
-import { RELEASE_DEFAULT_MEMORY, RESOURCES, amounts, boardRequests, podRequests } from "./quantities.js";
+import { RESOURCES, amounts } from "./quantities.js";
 
 export const FAULT = "sim.kube32.io/fault";
-const MEMORY_FREE = "kube32.io/memory-free";
-// A container that waits for any other reason needs attention. Keep in sync with `features/why/diagnosis.py`.
-const ORDINARY_WAITS = new Set(["ContainerCreating", "PodInitializing"]);
 
 export function nodeRecord(node) {
-  const { metadata, spec = {}, status = {} } = node;
+  const { metadata, spec = {}, status = {}, summary } = node;
   const conditions = (status.conditions ?? []).map(({ type, status: value, reason = "", message = "" }) => ({
     type, value, reason, message,
   }));
   const labels = metadata.labels ?? {};
   const ready = conditions.find((entry) => entry.type === "Ready")?.value ?? "Unknown";
   const fault = metadata.annotations?.[FAULT] ?? "";
-  const memoryFree = metadata.annotations?.[MEMORY_FREE];
-  const allocatable = status.allocatable ?? status.capacity;
   return {
     name: metadata.name,
     revision: Number(metadata.resourceVersion),
@@ -31,34 +26,24 @@ export function nodeRecord(node) {
     taints: (spec.taints ?? []).map(({ key, value = "", effect }) => `${key}${value && "="}${value}:${effect}`),
     cordoned: Boolean(spec.unschedulable),
     fault,
-    capacity: amounts(status.capacity, status.allocatable),
-    reported: amounts(memoryFree === undefined ? allocatable : { ...allocatable, memory: memoryFree }),
-    reportsFree: reportsFree(labels, status),
-    constantMemory: memoryFree !== undefined,
+    columns: [summary.columns.Status, summary.columns.Roles],
+    capacity: amounts(summary.capacity),
+    reported: amounts(summary.reported),
+    reportsFree: summary.isBoard,
+    constant: summary.constant,
   };
 }
 
-/** Return whether the node is a kube32 board. Keep in sync with `apis/core/node_state.py`. */
-function reportsFree(labels, status) {
-  if ("kube32.io/board" in labels || labels["kubernetes.io/arch"] === "xtensa") return true;
-  const resources = Object.keys({ ...status.allocatable, ...status.capacity });
-  const hardware = resources.some((name) => /^(esp32|esp|hardware\.kube32)\.io\//.test(name));
-  const [memory] = amounts(status.capacity, status.allocatable);
-  return labels["kubernetes.io/os"] !== "linux" && (hardware || (memory >= 16 << 10 && memory < 33 << 20));
-}
-
 export function podRecord(pod) {
-  const { metadata, spec = {}, status = {} } = pod;
+  const { metadata, spec = {}, status = {}, summary } = pod;
   const phase = status.phase ?? "Pending";
   const statuses = [...(status.containerStatuses ?? []), ...(status.initContainerStatuses ?? [])];
-  const containers = spec.containers?.length ?? 0;
-  const ready = (status.containerStatuses ?? []).filter((entry) => entry.ready).length;
   const finished = phase === "Succeeded" || phase === "Failed";
   const scheduled = (status.conditions ?? []).find((entry) => entry.type === "PodScheduled");
-  const reported = { shown: statusText(metadata, status, phase), tone: tone(metadata, status, phase, ready === containers) };
+  const reported = { shown: summary.columns.Status || phase, tone: tone(pod, phase) };
   const unscheduled = !spec.nodeName && !finished;
   const waits = statuses.some((entry) => entry.state?.waiting);
-  const unsettled = phase === "Pending" || waits;
+  const unsettled = summary.isUnsettled;
   const starting = !unscheduled && unsettled && reported.tone === "waiting";
   return {
     kind: "Pod",
@@ -72,7 +57,9 @@ export function podRecord(pod) {
     containers: [spec.containers, spec.initContainers, spec.ephemeralContainers].flatMap((list) => list ?? []).map(({ name }) => name),
     reported,
     ...reported, // until `applyNodeState` corrects them
-    ready: `${ready}/${containers}`,
+    phase,
+    ready: summary.columns.Ready,
+    logContainer: summary.failingContainers[0] ?? summary.defaultContainer,
     finished,
     waits,
     unsettled,
@@ -80,9 +67,8 @@ export function podRecord(pod) {
     pending: unscheduled || starting,
     unschedulable: scheduled?.reason === "Unschedulable",
     message: starting ? `${reported.shown} on node ${spec.nodeName}` : waitingText(spec, scheduled, status),
-    request: podRequests(spec),
-    boardRequest: boardRequests(spec),
-    releaseRequest: boardRequests(spec, RELEASE_DEFAULT_MEMORY),
+    request: amounts(summary.requests),
+    boardRequest: amounts(summary.boardRequests),
   };
 }
 
@@ -104,32 +90,14 @@ function workloadOf({ namespace, labels = {}, ownerReferences = [] }) {
   return { kind: owner.kind, namespace, name: owner.name };
 }
 
-/** Return a short status, similar to kubectl's STATUS column. */
-function statusText(metadata, status, phase) {
-  if (metadata.deletionTimestamp) return "Terminating";
-  if (status.reason) return status.reason;
-  const failingInit = (status.initContainerStatuses ?? []).find(isFailing);
-  if (failingInit) return `Init:${(failingInit.state.waiting ?? failingInit.state.terminated).reason ?? "Error"}`;
-  for (const { state = {} } of status.containerStatuses ?? []) {
-    if (state.waiting?.reason) return state.waiting.reason;
-    if (state.terminated) return state.terminated.reason ?? `Exit ${state.terminated.exitCode}`;
-  }
-  return phase;
-}
-
-function tone(metadata, status, phase, allReady) {
+function tone({ metadata, status = {}, summary }, phase) {
   if (metadata.deletionTimestamp) return "terminating";
   if (phase === "Succeeded") return "done";
-  const statuses = [...(status.containerStatuses ?? []), ...(status.initContainerStatuses ?? [])];
-  if (phase === "Failed" || statuses.some(isFailing)) return "bad";
+  if (phase === "Failed" || summary.failingContainers.length) return "bad";
+  const [ready, total] = summary.columns.Ready.split("/");
   // The node controller and readiness gates can make a pod unready although its containers are ready.
   const unready = (status.conditions ?? []).some((entry) => entry.type === "Ready" && entry.status === "False");
-  return phase === "Running" && allReady && !unready ? "good" : "waiting";
-}
-
-function isFailing({ state = {} }) {
-  const reason = state.waiting?.reason;
-  return reason ? !ORDINARY_WAITS.has(reason) : Boolean(state.terminated?.exitCode);
+  return phase === "Running" && ready === total && !unready ? "good" : "waiting";
 }
 
 function waitingText(spec, scheduled, status) {
@@ -159,28 +127,21 @@ export function eventRecord(event) {
 }
 
 /** Return what a node reports as free, minus the pods that hold resources, or are about to, and are not in that report. */
-export function freeResources(node, pods, firmware) {
+export function freeResources(node, pods) {
   let free = node.reported;
   for (const pod of pods) {
     // A board holds nothing for a container that waits, even between restarts.
     if (pod.finished || (node.reportsFree && pod.waits)) continue;
-    const request = node.reportsFree ? unreportedRequest(node, pod, firmware) : pod.request;
-    const rest = free.map((amount, index) => (amount === null ? null : amount - request[index]));
-    // A board ignores CPU requests.
-    const willBeRefused = node.reportsFree && rest.some((amount, index) => amount < 0 && RESOURCES[index].name !== "cpu");
+    const request = node.reportsFree ? unreportedRequest(node, pod) : pod.request;
+    const rest = free.map((amount, index) => amount - request[index]);
+    const willBeRefused = node.reportsFree && rest.some((amount) => amount < 0);
     if (!willBeRefused) free = rest;
   }
   return free;
 }
 
 /** Return a pod's requests, with 0 for each resource whose amount its board has already subtracted. */
-function unreportedRequest(node, pod, firmware) {
-  const isRelease = firmware === "0.1";
+function unreportedRequest(node, pod) {
   const isReported = !pod.unsettled && pod.revision <= node.revision;
-  return (isRelease ? pod.releaseRequest : pod.boardRequest).map((amount, index) => {
-    const { name, bytes } = RESOURCES[index];
-    // Newer firmware reports constant amounts of memory and PSRAM, and only its free memory in an annotation.
-    const isConstant = node.constantMemory ? bytes && name !== "memory" : bytes && isRelease;
-    return isReported && !isConstant ? 0 : amount;
-  });
+  return pod.boardRequest.map((amount, index) => (isReported && !node.constant.includes(RESOURCES[index].name) ? 0 : amount));
 }

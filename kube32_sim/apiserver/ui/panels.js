@@ -4,7 +4,7 @@ import { formatAge } from "./quantities.js";
 import { $, h, setText, set, sync } from "./dom.js";
 import { pluralize } from "./health.js";
 import { KINDS } from "./kinds.js";
-import { objectLink } from "./location.js";
+import { drawHref, objectLink } from "./location.js";
 import { RovingFocus } from "./roving.js";
 
 const MAX_SHOWN = 50;
@@ -51,8 +51,7 @@ export class Panels {
     $("no-events").hidden = events.length > 0 || !this.state.synced.has("events");
   }
 
-  /** Update the event ages. Called once a second. */
-  tick() {
+  drawAges() {
     for (const age of $("events").querySelectorAll("time")) setText(age, this.age(age.dateTime));
   }
 
@@ -100,7 +99,7 @@ function total(name, synced, text, alarm, only) {
   set(link, "data-alarm", String(synced && alarm));
   set(link, "aria-current", String(active));
   set(link, "data-only", target);
-  set(link, "href", `?only=${target}`);
+  drawHref(link);
   set(link, "title", `Show ${$("only").querySelector(`[value="${target}"]`).text.toLowerCase()}`);
 }
 
@@ -125,7 +124,7 @@ function createPendingItem(pod) {
 }
 
 function createEventItem({ about }) {
-  const text = `${about.kind.toLowerCase()}/${about.name}`;
+  const text = `${about.kind.toLowerCase()}/${about.name}${about.namespace && ` in ${about.namespace}`}`;
   const subject = KINDS.has(about.kind)
     ? objectLink(about, { class: "about", title: text, tabindex: "-1", "data-tab": "events" }, text)
     : h("span", { class: "about" }, text);

@@ -12,9 +12,10 @@ const TONE_ORDER = ["bad", "waiting", "good", "done"];
 const POLL_INTERVAL_MS = 5000; // a change to a pod triggers an earlier poll
 const MAX_LOADED = 500; // per resource
 const MAX_SHOWN = 6;
+const UNKNOWN = { items: [], complete: false };
 
 /**
- * `resources` are the {api, plural} to list. `buildRows` receives {items, complete} for each of them, and returns rows of
+ * `resources` are the {api, plural, namespaced} to list. `buildRows` receives {items, complete} for each of them, and returns rows of
  * the form {ref, tone, done, total, amount, text, tab}. The bar shows `done` of `total`, and the link opens `tab`.
  *
  * A list without an `emptyText` is hidden while it has no rows. One with a `group` is loaded only if the server has
@@ -23,41 +24,56 @@ const MAX_SHOWN = 6;
 export class PolledList {
   constructor(api, { id, group, resources, buildRows, emptyText }) {
     Object.assign(this, { api, id, group, resources, buildRows, emptyText });
+    this.section = $(id).closest("section");
+    this.lists = new Map(); // plural -> {items, complete, denied}
     this.rows = [];
-    this.denied = false;
     this.expanded = false;
     this.focus = new RovingFocus($(id));
-    this.poller = new Poller((signal) => this.load(signal), POLL_INTERVAL_MS);
+    // Each resource has its own poller, so that one that fails does not hold up the others.
+    this.pollers = resources.map((resource) => new Poller(resource.plural, (signal) => this.load(resource, signal), POLL_INTERVAL_MS));
     $(`more-${id}`).addEventListener("click", () => {
       this.expanded = !this.expanded;
       this.draw();
     });
   }
 
-  async load(signal) {
-    const lists = [];
-    const forbidden = [];
-    const notes = [];
-    for (const { api, plural } of this.resources) {
-      try {
-        const served = !this.group || (await this.api.servesGroup(this.group));
-        const options = { query: { limit: MAX_LOADED }, signal };
-        const { items = [], metadata = {} } = served ? await this.api.request("GET", `${api}/${plural}`, options) : {};
-        lists.push({ items, complete: !metadata.continue });
-        if (metadata.continue) notes.push(`Only the first ${MAX_LOADED} ${plural} are listed.`);
-      } catch (error) {
-        if (isDenied(error)) forbidden.push(plural);
-        else if (error.code !== 404) return; // Keep the last list. The watches report connection errors.
-        lists.push({ items: [], complete: false });
-      }
+  get denied() {
+    return [...this.lists.values()].some((list) => list.denied);
+  }
+
+  clear() {
+    this.lists.clear();
+    this.update();
+  }
+
+  async load(resource, signal) {
+    let list;
+    try {
+      const served = !this.group || (await this.api.servesGroup(this.group, signal));
+      const options = { query: { limit: MAX_LOADED, simSummary: true }, signal };
+      const { items = [], metadata = {} } = (served && (await this.api.find(this.api.collectionPath(resource), options))) || {};
+      list = { items, complete: !metadata.continue };
+    } catch (error) {
+      if (!isDenied(error)) throw error;
+      list = { ...UNKNOWN, denied: true };
     }
-    this.denied = forbidden.length > 0;
-    if (this.denied) notes.push(`Access denied: ${forbidden.join(", ")}.`);
+    this.lists.set(resource.plural, list);
+    this.update();
+  }
+
+  update() {
+    const plurals = this.resources.map(({ plural }) => plural);
+    const lists = plurals.map((plural) => this.lists.get(plural) ?? UNKNOWN);
+    const truncated = plurals.filter((_, index) => lists[index].items.length && !lists[index].complete);
+    const notes = truncated.map((plural) => `Only the first ${MAX_LOADED} ${plural} are listed.`);
+    if (this.denied) notes.push(`Access denied: ${plurals.filter((_, index) => lists[index].denied).join(", ")}.`);
+    const isKnown = !lists.includes(UNKNOWN) && !this.denied;
     const rank = (row) => TONE_ORDER.indexOf(row.tone);
     this.rows = this.buildRows(lists).sort((a, b) => rank(a) - rank(b) || compareNames(formatRef(a.ref), formatRef(b.ref)));
-    setText($(`${this.id}-count`), this.denied ? "" : String(this.rows.length));
-    setText($(`${this.id}-note`), notes.join(" ") || (this.rows.length ? "" : this.emptyText ?? ""));
-    $(this.id).closest("section").hidden = !this.rows.length && !this.emptyText;
+    if (isKnown && !this.rows.length && this.emptyText) notes.push(this.emptyText);
+    setText($(`${this.id}-count`), isKnown ? String(this.rows.length) : "");
+    setText($(`${this.id}-note`), notes.join(" "));
+    this.section.hidden = !this.rows.length && !this.emptyText;
     this.draw();
   }
 

@@ -1,36 +1,77 @@
-// Polling, for data that is not worth one of the six connections that browsers allow per server.
+// Keep some data up to date, and know whether it is.
 
-/** Calls `load(signal)` repeatedly, one call at a time. `load` must handle its own errors. */
-export class Poller {
-  constructor(load, intervalMs) {
-    this.load = load;
-    this.intervalMs = intervalMs;
+import { ApiError, isDenied } from "./api.js";
+
+const LATE_MS = 5000;
+const GIVE_UP_MS = 60_000;
+const RETRY_MS = { loading: 0, stale: 1500, denied: 5000 };
+
+/**
+ * Calls `load(signal)` repeatedly, one call at a time, and dispatches "change" when its `status` or `error` changes.
+ *
+ * The status is "loading" until a load has ended, and then "live", "denied", or "stale" if the load failed or is late.
+ */
+export class Poller extends EventTarget {
+  constructor(name, load, intervalMs) {
+    super();
+    Object.assign(this, { name, load, intervalMs });
+    this.status = "loading";
+    this.error = null;
     this.controller = null;
     this.startedAt = 0;
-    this.stale = true;
+    this.due = true;
   }
 
   /** Load now, and abort a load that is in progress. */
   async refresh() {
-    this.controller?.abort();
-    const controller = new AbortController();
-    this.controller = controller;
+    this.stop();
+    const { signal } = (this.controller = new AbortController());
     this.startedAt = performance.now();
-    this.stale = false;
+    this.due = false;
     try {
-      await this.load(controller.signal);
+      await this.load(signal);
+      if (!signal.aborted) this.report("live");
+    } catch (error) {
+      if (signal.aborted) return;
+      if (!(error instanceof ApiError)) reportError(error);
+      this.report(isDenied(error) ? "denied" : "stale", error);
     } finally {
-      if (this.controller === controller) this.controller = null;
+      if (!signal.aborted) this.controller = null;
     }
+  }
+
+  stop() {
+    this.controller?.abort();
+    this.controller = null;
+  }
+
+  /** Stop trusting the data, which may be from another cluster or user, and load it at the next tick. */
+  reset() {
+    this.stop();
+    this.report("loading");
   }
 
   /** Load at the next tick, because the data has probably changed. */
   invalidate() {
-    this.stale = true;
+    this.due = true;
   }
 
-  /** Load if that is due. Called once a second. */
+  /** Load if that is due, and notice a load that is late. Called once a second. */
   tick() {
-    if (!this.controller && (this.stale || performance.now() >= this.startedAt + this.intervalMs)) this.refresh();
+    const elapsed = performance.now() - this.startedAt;
+    if (!this.controller) {
+      const delay = RETRY_MS[this.status] ?? (this.due ? 0 : this.intervalMs);
+      if (elapsed >= delay) this.refresh();
+    } else if (elapsed > GIVE_UP_MS) {
+      this.refresh();
+    } else if (elapsed > LATE_MS) {
+      this.report("stale", new Error("The server is slow to answer."));
+    }
+  }
+
+  report(status, error = null) {
+    if (status === this.status && error?.message === this.error?.message) return;
+    Object.assign(this, { status, error });
+    this.dispatchEvent(new Event("change"));
   }
 }

@@ -1,6 +1,5 @@
 // The scheduling preview form and its results.
 
-import { adjustLineNumbers, previewBody } from "./manifests.js";
 import { $, h, setText } from "./dom.js";
 
 const PATH = "apis/sim.kube32.io/v1alpha1/schedulingpreviews";
@@ -9,6 +8,7 @@ const MAX_NODES = 50;
 export class Preview {
   constructor(api) {
     this.api = api;
+    this.controller = null;
     $("preview-form").addEventListener("submit", (event) => {
       event.preventDefault();
       this.submit();
@@ -19,15 +19,18 @@ export class Preview {
   }
 
   async submit() {
+    this.controller?.abort(); // Its answer must not replace this one's.
+    const { signal } = (this.controller = new AbortController());
     const text = $("manifest").value;
     if (!text.trim()) {
-      this.showResult("Paste a manifest first.");
+      this.showError("Paste a manifest first.");
       return;
     }
-    const { body, type, offset } = previewBody(text, $("profile").value);
+    const spec = { profile: $("profile").value, text: text.toWellFormed() };
+    const body = JSON.stringify({ apiVersion: "sim.kube32.io/v1alpha1", kind: "SchedulingPreview", spec });
     this.showResult("Loading…");
     try {
-      const { status } = await this.api.request("POST", PATH, { body, type });
+      const { status } = await this.api.request("POST", PATH, { body, signal });
       const placements = status?.placements ?? [];
       const placed = placements.filter((entry) => entry.node).length;
       const warnings = (status?.warnings ?? []).map((warning) => h("p", { class: "hint" }, String(warning)));
@@ -35,13 +38,21 @@ export class Preview {
       const summary = `${placed} of ${placements.length} ${placements.length === 1 ? "pod" : "pods"} can be scheduled.`;
       this.showResult(`${summary} Nothing was created.`, [...warnings, ...workloads, ...placements.map(placement)]);
     } catch (error) {
-      this.showResult(error.code === 404 ? "This server does not support scheduling previews." : adjustLineNumbers(error.message, offset));
+      // The causes speak of the pasted text, whereas the message speaks of the page's request.
+      if (!signal.aborted) this.showError(error.causes?.map((cause) => cause.message).join("\n") || error.message);
     }
   }
 
   showResult(text, children = []) {
     setText($("preview-status"), text);
+    $("preview-status").className = "hint";
     $("placements").replaceChildren(...children);
+  }
+
+  showError(text) {
+    this.showResult(text);
+    $("preview-status").className = "error";
+    $("preview-status").scrollIntoView({ block: "nearest" });
   }
 }
 

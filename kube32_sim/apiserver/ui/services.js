@@ -1,9 +1,10 @@
 // The list of Services and their endpoints.
 
+import { isRefusal } from "./api.js";
 import { KINDS } from "./kinds.js";
 import { PolledList } from "./polled-list.js";
 
-const SLICES = { api: "apis/discovery.k8s.io/v1", plural: "endpointslices" };
+const SLICES = { api: "apis/discovery.k8s.io/v1", plural: "endpointslices", namespaced: true };
 const SERVICE_LABEL = "kubernetes.io/service-name";
 
 /** The Services of Devices are left to `deviceList`, unless the user may not list Devices. */
@@ -29,9 +30,13 @@ function belongsToDevice({ metadata }) {
 
 /** Return the records of one Service's endpoints, or null if they cannot be listed. */
 export async function loadEndpoints(api, state, { namespace, name }, signal) {
-  const path = `${SLICES.api}/namespaces/${encodeURIComponent(namespace)}/${SLICES.plural}`;
-  const list = await api.request("GET", path, { query: { labelSelector: `${SERVICE_LABEL}=${name}` }, signal }).catch(() => null);
-  return list && endpointRecords(list.items, state);
+  const options = { query: { labelSelector: `${SERVICE_LABEL}=${name}` }, signal };
+  try {
+    return endpointRecords((await api.request("GET", api.collectionPath(SLICES, namespace), options)).items, state);
+  } catch (error) {
+    if (isRefusal(error)) return null;
+    throw error;
+  }
 }
 
 /** Return {address, pod, node, ready, unreachable} for each endpoint. A pod that is in several slices counts once. */

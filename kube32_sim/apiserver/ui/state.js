@@ -18,7 +18,8 @@ export class State {
     this.onNode = new Map(); // node name -> pod key -> pod
     this.waiting = new Map();
     this.synced = new Set(); // resources that have been listed
-    this.firmware = undefined; // the server's `--firmware`, unless it is the baseline
+    this.denied = new Set(); // resources that the user may not list
+    this.namespace = ""; // to which the pods are limited
   }
 
   /** Discard all cached objects. */
@@ -28,11 +29,16 @@ export class State {
     this.onChange("all");
   }
 
-  setFirmware(firmware) {
-    if (firmware === this.firmware) return;
-    this.firmware = firmware;
-    for (const node of this.nodes.values()) this.updateDerived(node);
-    this.onChange("all");
+  /** Record the outcome of a list, whose `items` are null if the user may not list them. Return the items to keep. */
+  noteList(plural, items) {
+    (items ? this.synced : this.denied).add(plural);
+    (items ? this.denied : this.synced).delete(plural);
+    return items ?? [];
+  }
+
+  /** Return whether the cache has all pods of a namespace, or of the cluster if `namespace` is empty. */
+  hasPodsOf(namespace) {
+    return this.synced.has("pods") && [namespace, ""].includes(this.namespace);
   }
 
   podsOnNode(name) {
@@ -61,9 +67,8 @@ export class State {
   // Nodes
 
   listNodes(items) {
-    this.nodes = new Map(items.map((item) => [item.metadata.name, nodeRecord(item)]));
+    this.nodes = new Map(this.noteList("nodes", items).map((item) => [item.metadata.name, nodeRecord(item)]));
     for (const node of this.nodes.values()) this.updateDerived(node);
-    this.synced.add("nodes");
     this.onChange("all");
   }
 
@@ -98,19 +103,19 @@ export class State {
     node.forecast = this.forecasts.get(node.name);
     // A Node that was only applied from a file has no kubelet at all.
     node.scripted = Boolean(node.forecast?.external && node.forecast.renewTime);
-    node.free = freeResources(node, pods, this.firmware);
+    node.free = this.hasPodsOf("") ? freeResources(node, pods) : null;
     node.health = nodeHealth(node, pods);
   }
 
   // Pods
 
-  listPods(items) {
+  listPods(items, namespace = "") {
+    this.namespace = namespace;
     this.pods = new Map();
     this.onNode = new Map();
     this.waiting = new Map();
-    for (const item of items) this.add(podRecord(item));
+    for (const item of this.noteList("pods", items)) this.add(podRecord(item));
     for (const node of this.nodes.values()) this.updateDerived(node);
-    this.synced.add("pods");
     this.onChange("all");
   }
 
@@ -147,9 +152,8 @@ export class State {
   // Events: only the newest are retained, in order of arrival.
 
   listEvents(items) {
-    const records = items.map(eventRecord).sort((a, b) => a.revision - b.revision);
+    const records = this.noteList("events", items).map(eventRecord).sort((a, b) => a.revision - b.revision);
     this.events = new Map(records.slice(-MAX_EVENTS).map((record) => [record.uid, record]));
-    this.synced.add("events");
     this.onChange("events");
   }
 

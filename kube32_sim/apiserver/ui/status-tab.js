@@ -5,6 +5,7 @@ import { drawHeartbeat } from "./heartbeats.js";
 import { KINDS } from "./kinds.js";
 import { objectLink } from "./location.js";
 import { podRecord } from "./objects.js";
+import { formatTime } from "./quantities.js";
 import { createFaultButtons, drawBars, drawFaultButtons, drawPods } from "./widgets.js";
 
 const MAX_PODS = 200;
@@ -21,11 +22,6 @@ export function renderStatus({ api, state, clock, ref, object, pods, endpoints }
   else parts = [...workloadParts(object), ...podList(pods)];
   const labels = Object.entries(metadata.labels ?? {}).map(([key, value]) => `${key}=${value}`);
   return [...parts, ...conditionTable(status.conditions ?? []), ...tagList("Labels", labels)];
-}
-
-/** Format an RFC 3339 time in UTC without its fraction. */
-export function formatTime(time) {
-  return time ? `${time.slice(0, 10)} ${time.slice(11, 19)}` : "";
 }
 
 /** Create a definition list from [term, value] pairs, omitting empty values. */
@@ -162,6 +158,7 @@ function omissionNote({ length }) {
 }
 
 function podList(pods) {
+  if (!pods) return [h("h3", {}, "Pods"), h("p", { class: "hint" }, "You may not list its pods.")];
   const list = h("ul", { class: "pods" });
   drawPods(list, pods.slice(0, MAX_PODS));
   return [h("h3", {}, "Pods ", h("span", { class: "count" }, String(pods.length))), list, ...omissionNote(pods)];

@@ -1,9 +1,9 @@
 // The Events, Logs and YAML tabs of the detail view. See `Details` for the fields of each function's argument.
 
 import { $, h, sync } from "./dom.js";
-import { objectPath } from "./kinds.js";
+import { EVENTS, objectPath } from "./kinds.js";
 import { eventRecord } from "./objects.js";
-import { formatTime } from "./status-tab.js";
+import { formatTime } from "./quantities.js";
 
 const MAX_EVENTS = 100;
 const MAX_LOG_LINES = 1000;
@@ -16,7 +16,7 @@ export function emptyNote(text) {
 }
 
 export async function renderEvents({ api, ref, object, signal }) {
-  const path = ref.namespace ? `api/v1/namespaces/${encodeURIComponent(ref.namespace)}/events` : "api/v1/events";
+  const path = api.collectionPath(EVENTS, ref.namespace);
   const fieldSelector = `involvedObject.kind=${ref.kind},involvedObject.name=${ref.name.replace(/[\\,=]/g, "\\$&")}`;
   const { items } = await api.request("GET", path, { query: { fieldSelector }, signal });
   // Omit the Events of an earlier object with the same name. Kubelets put a node's name in place of its UID.
@@ -31,8 +31,12 @@ export async function renderEvents({ api, ref, object, signal }) {
   return [h("ul", { class: "rows" }, ...rows), ...older];
 }
 
-/** Show the log of the container that is chosen in the menu. A node or workload offers the containers of its pods. */
+/**
+ * Show the log of the container that is chosen in the menu, at first a failing one or else kubectl's default.
+ * A node or workload offers the containers of its pods.
+ */
 export async function renderLogs({ api, ref, pods, signal }) {
+  if (!pods) return [emptyNote(`You may not list the pods of this ${ref.kind}.`)];
   const sources = new Map();
   for (const pod of pods.slice(0, MAX_LOG_PODS)) {
     for (const container of pod.containers) sources.set(`${pod.key}/${container}`, { pod, container });
@@ -40,20 +44,27 @@ export async function renderLogs({ api, ref, pods, signal }) {
   const menu = $("log-source");
   const chosen = menu.value;
   sync(menu, [...sources.keys()], (key) => h("option", { value: key }, ref.kind === "Pod" ? sources.get(key).container : key));
-  if (sources.has(chosen)) menu.value = chosen;
+  if (sources.size) menu.value = sources.has(chosen) ? chosen : `${pods[0].key}/${pods[0].logContainer}`;
+  if (menu.selectedIndex === -1) menu.selectedIndex = 0; // The annotation may name a container that does not exist.
   $("log-controls").hidden = !sources.size;
   if (!sources.size) return [emptyNote(`This ${ref.kind} has no pods, and therefore no logs.`)];
   const { pod, container } = sources.get(menu.value);
   const query = { container, tailLines: MAX_LOG_LINES, previous: $("log-previous").checked };
-  const response = await api.open("GET", `${objectPath(pod)}/log`, { query, signal });
-  const text = (await response.text()).replace(TERMINAL_COLORS, "");
+  const text = (await api.getText(`${objectPath(pod)}/log`, { query, signal })).replace(TERMINAL_COLORS, "");
   if (!text) return [emptyNote("The log is empty.")];
   const truncated = text.split("\n").length > MAX_LOG_LINES;
-  return [...(truncated ? [emptyNote(`Showing the last ${MAX_LOG_LINES} lines.`)] : []), h("pre", {}, text)];
+  return [...(truncated ? [emptyNote(`Showing the last ${MAX_LOG_LINES} lines.`)] : []), preformatted(text)];
 }
 
 /** Show the object as `kubectl get -o yaml` does, without its managed fields. */
 export async function renderYaml({ api, ref, signal }) {
-  const response = await api.open("GET", objectPath(ref), { accept: "application/yaml", signal });
-  return [h("pre", {}, (await response.text()).replace(MANAGED_FIELDS, ""))];
+  const text = await api.getText(objectPath(ref), { accept: "application/yaml", signal });
+  return [preformatted(text.replace(MANAGED_FIELDS, ""))];
+}
+
+/** Each line is a node of its own, so that a selected line stays selected while others change. */
+function preformatted(text) {
+  const element = h("pre");
+  for (const line of text.split(/(?<=\n)/)) element.append(line);
+  return element;
 }

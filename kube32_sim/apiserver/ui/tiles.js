@@ -1,7 +1,7 @@
 // Node tiles, for a fleet: each has the node's name and type, its memory and a mark for each pod.
 
 import { $, h, setText, set, sync } from "./dom.js";
-import { describeKind, nodeUsage } from "./health.js";
+import { describeKind, isFailing, nodeUsage, sortByHealth } from "./health.js";
 import { drawHeartbeat } from "./heartbeats.js";
 import { compareNames, displayName } from "./kinds.js";
 import { objectLink } from "./location.js";
@@ -18,11 +18,10 @@ export class Tiles {
     this.focus = new RovingFocus(this.list);
   }
 
-  /** Show the named nodes, the failing ones first. Existing tiles are updated only if `isDirty(name)`. */
+  /** Show the named nodes, problems first. Existing tiles are updated only if `isDirty(name)`. */
   draw(names, isDirty) {
-    const rank = (name) => Number(!isFailing(this.state.nodes.get(name)));
     set(this.list, "data-dense", String(names.length > MAX_WIDE_TILES));
-    sync(this.list, names.toSorted((a, b) => rank(a) - rank(b)), createTile, (tile, name) => {
+    sync(this.list, sortByHealth(names, this.state.nodes), createTile, (tile, name) => {
       if (isDirty(name) || !tile.dataset.state) this.update(tile, this.state.nodes.get(name));
     });
     this.focus.refresh();
@@ -40,11 +39,6 @@ export class Tiles {
     drawBars(bars, node, nodeUsage(node).slice(0, 1));
     drawMarks(marks, this.state.podsOnNode(node.name));
   }
-}
-
-/** A node with a fault counts even while it is connected, so that the tile of a flapping node stays in place. */
-function isFailing(node) {
-  return Boolean(node.fault || node.forecast?.late) || node.health.state === "bad";
 }
 
 function createTile(name) {

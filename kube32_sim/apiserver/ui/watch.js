@@ -1,137 +1,81 @@
-// List and watch a resource, with relisting and reconnection.
+// List a resource, and then follow it with a watch.
 
-import { ApiError } from "./api.js";
+import { ApiError, createApiError, isDenied } from "./api.js";
+import { Poller } from "./poller.js";
 
-const INITIAL_BACKOFF_MS = 500;
-const MAX_BACKOFF_MS = 10_000;
-const IDLE_TIMEOUT_MS = 150_000; // bookmarks arrive every minute, so a longer silence means a dead connection
-const MIN_WATCH_MS = 1000; // back off if a watch closes sooner than this
 const PAGE_SIZE = 500;
+const POLL_INTERVAL_MS = 2000;
+const POLL_PAUSE_FACTOR = 5; // a large list waits this many times as long as it took
+// The server ends each watch after a short time, so that a connection that has gone silent is noticed.
+const WATCH_MS = 10_000;
+const SILENT_MS = 15_000;
 
 /**
- * Calls the handlers list(items), event(type, object) and state(state, detail). The state is "connecting", "live",
- * "lost" (detail is the next retry time) or "denied" (detail is the ApiError).
+ * Calls the handlers list(items) and event(type, object), where `items` is null if the user may not list them.
+ *
+ * It only lists, again and again, unless `mayWatch` is set. If a watch breaks off, it dispatches "interrupted" and lists
+ * again. It does not resume, because a restarted server on a virtual clock would accept the old cluster's revision.
  */
-export class Watch {
-  constructor(api, path, handlers) {
-    this.api = api;
-    this.path = path;
-    this.handlers = handlers;
-    this.version = "";
-    this.controller = null;
-    this.failures = 0;
+export class Watch extends Poller {
+  constructor(api, resource, handlers) {
+    super(resource.plural, (signal) => this.follow(signal), POLL_INTERVAL_MS);
+    Object.assign(this, { api, resource, handlers });
+    this.mayWatch = false;
+    this.watchSignal = null;
   }
 
-  start() {
-    this.stop();
-    this.controller = new AbortController();
-    this.run(this.controller.signal);
+  tick() {
+    const isWatching = this.controller?.signal === this.watchSignal;
+    if (!isWatching) super.tick();
   }
 
-  /** Close the watch. A later `start` resumes from the last resourceVersion. */
-  stop() {
-    this.controller?.abort();
-    this.controller = null;
-  }
-
-  async run(signal) {
-    while (!signal.aborted) {
-      try {
-        if (!this.version) await this.list(signal);
-        const startedAt = performance.now();
-        await this.stream(signal);
-        if (!signal.aborted && performance.now() - startedAt < MIN_WATCH_MS) await this.backOff(signal);
-      } catch (error) {
-        if (signal.aborted) return;
-        this.version = ""; // a restarted server may have unrelated revisions
-        if (error instanceof ApiError && error.code === 410) continue;
-        if (error instanceof ApiError && [401, 403, 404].includes(error.code)) {
-          this.handlers.state("denied", error);
-          return;
-        }
-        await this.backOff(signal);
-      }
-    }
-  }
-
-  /** List once, without watching. */
-  async refresh(signal) {
-    try {
-      await this.list(signal);
-      if (!signal.aborted) this.handlers.state("live");
-    } catch (error) {
-      if (signal.aborted) return;
-      if (error instanceof ApiError) this.handlers.state("denied", error);
-      else this.handlers.state("lost", Date.now());
-    }
+  async follow(signal) {
+    let version = await this.list(signal);
+    this.intervalMs = Math.max(POLL_INTERVAL_MS, POLL_PAUSE_FACTOR * (performance.now() - this.startedAt));
+    if (!this.mayWatch) return;
+    this.watchSignal = signal;
+    while (version) version = await this.watch(version, signal);
+    this.reset();
   }
 
   async list(signal) {
-    if (!this.version) this.handlers.state("connecting");
     const items = [];
-    let version = "";
-    let continueToken = "";
-    do {
-      const query = { limit: PAGE_SIZE, ...(continueToken && { continue: continueToken }) };
-      const page = await this.api.request("GET", this.path, { query, signal });
-      items.push(...page.items);
-      version = page.metadata.resourceVersion;
-      continueToken = page.metadata.continue;
-    } while (continueToken);
-    if (signal.aborted) return;
-    this.handlers.list(items);
-    this.version = version;
-  }
-
-  async stream(signal) {
-    const ended = new AbortController();
-    const query = { watch: "true", allowWatchBookmarks: "true", resourceVersion: this.version };
-    let idleTimer = setTimeout(() => ended.abort(), IDLE_TIMEOUT_MS);
+    let metadata = {};
     try {
-      const both = AbortSignal.any([signal, ended.signal]);
-      const response = await this.api.open("GET", this.path, { query, signal: both });
-      this.failures = 0;
-      this.handlers.state("live");
-      for await (const line of lines(response.body)) {
-        clearTimeout(idleTimer);
-        idleTimer = setTimeout(() => ended.abort(), IDLE_TIMEOUT_MS);
-        if (signal.aborted) return;
-        this.handleEvent(JSON.parse(line));
-      }
-    } finally {
-      clearTimeout(idleTimer);
-      ended.abort();
+      do {
+        const query = { limit: PAGE_SIZE, simSummary: true, ...(metadata.continue && { continue: metadata.continue }) };
+        const page = await this.api.request("GET", this.api.collectionPath(this.resource), { query, signal });
+        items.push(...page.items);
+        ({ metadata } = page);
+      } while (metadata.continue);
+    } catch (error) {
+      if (isDenied(error)) this.handlers.list(null);
+      throw error;
     }
+    this.handlers.list(items);
+    return metadata.resourceVersion;
   }
 
-  handleEvent({ type, object }) {
-    if (type === "ERROR") throw new ApiError(object.code, object.message, object.reason);
-    if (type !== "BOOKMARK") this.handlers.event(type, object);
-    this.version = object.metadata.resourceVersion;
-  }
-
-  /** Wait with exponential backoff and jitter. */
-  async backOff(signal) {
-    const maxDelay = Math.min(MAX_BACKOFF_MS, INITIAL_BACKOFF_MS * 2 ** this.failures);
-    this.failures += 1;
-    const milliseconds = maxDelay * (0.75 + Math.random() / 4);
-    this.handlers.state("lost", Date.now() + milliseconds);
-    await new Promise((resolve) => {
-      setTimeout(resolve, milliseconds);
-      signal.addEventListener("abort", resolve, { once: true });
-    });
-  }
-}
-
-/** Yield the nonempty lines of a byte stream, regardless of chunk boundaries. */
-async function* lines(stream) {
-  const reader = stream.pipeThrough(new TextDecoderStream()).getReader();
-  let rest = "";
-  for (;;) {
-    const { value, done } = await reader.read();
-    if (done) return;
-    const parts = (rest + value).split("\n");
-    rest = parts.pop();
-    for (const part of parts) if (part) yield part;
+  /** Run one watch. Return the resourceVersion from which to continue, or null if the objects must be listed again. */
+  async watch(version, stopSignal) {
+    const startedAt = performance.now();
+    const query = { watch: true, allowWatchBookmarks: true, resourceVersion: version, timeoutSeconds: WATCH_MS / 1000, simSummary: true };
+    const signal = AbortSignal.any([stopSignal, AbortSignal.timeout(SILENT_MS)]);
+    const response = await this.api.open("GET", this.api.collectionPath(this.resource), { query, signal });
+    this.report("live");
+    try {
+      for await (const line of this.api.readLines(response, signal)) {
+        const { type, object } = JSON.parse(line);
+        if (type === "ERROR") throw createApiError(object.code, object);
+        if (type !== "BOOKMARK") this.handlers.event(type, object);
+        version = object.metadata.resourceVersion;
+      }
+      if (performance.now() - startedAt >= WATCH_MS) return version;
+    } catch (error) {
+      const hasBrokenOff = error instanceof ApiError && [0, 410].includes(error.code) && !signal.aborted;
+      if (!hasBrokenOff) throw error;
+    }
+    this.dispatchEvent(new Event("interrupted"));
+    return null;
   }
 }

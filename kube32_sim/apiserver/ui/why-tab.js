@@ -4,7 +4,7 @@ import { h } from "./dom.js";
 import { pluralize } from "./health.js";
 import { KINDS, formatRef } from "./kinds.js";
 import { objectLink } from "./location.js";
-import { formatTime } from "./status-tab.js";
+import { formatTime } from "./quantities.js";
 
 const PATH = "apis/sim.kube32.io/v1alpha1/explanations";
 const MAX_NAMED_NODES = 3; // per reason

@@ -15,7 +15,11 @@ const FAULT_ACTIONS = [
   { fault: null, text: "Restore", title: "Clear the injected fault" },
 ];
 
-export function showError(text) {
+/** Show the failure of an action on top of the page, wherever the user has scrolled to. */
+export function showError(failure, error) {
+  const remedy = error.code === 403 ? ". Sign in as a user who may, or ask your administrator for permission." : "";
+  const text = `${failure}: ${error.message}${remedy}`;
+  [...$("problems").children].find((other) => other.textContent === text)?.remove();
   const problem = h("p", {}, text);
   $("problems").append(problem);
   setTimeout(() => problem.remove(), ERROR_DISPLAY_MS);
@@ -76,22 +80,25 @@ export function drawPods(list, pods, linkAttributes = {}) {
 /** Create the buttons that inject and clear a node's fault. */
 export function createFaultButtons(api, name, attributes = {}) {
   return FAULT_ACTIONS.map(({ fault, text, title }) => {
-    const onclick = () => setFault(api, name, fault);
+    const onclick = () => setFault(api, name, fault, text);
     return h("button", { type: "button", title, "aria-label": `${text} ${name}`, onclick, ...attributes }, text);
   });
 }
 
 export function drawFaultButtons(buttons, node) {
   buttons.forEach((button, index) => {
-    button.disabled = (FAULT_ACTIONS[index].fault ?? "") === node.fault;
+    const isCurrent = (FAULT_ACTIONS[index].fault ?? "") === node.fault;
+    // A disabled button would drop the focus. Another button must not get it, because the key may still be down.
+    if (isCurrent && button === document.activeElement) button.closest("li").querySelector("a").focus({ preventScroll: true });
+    button.disabled = isCurrent;
   });
 }
 
-async function setFault(api, name, fault) {
+async function setFault(api, name, fault, action) {
   const patch = { metadata: { annotations: { [FAULT]: fault } } };
   try {
-    await api.send("PATCH", `api/v1/nodes/${encodeURIComponent(name)}`, patch, "application/merge-patch+json");
+    await api.change("PATCH", `api/v1/nodes/${encodeURIComponent(name)}`, patch, "application/merge-patch+json");
   } catch (error) {
-    showError(`${name}: ${error.message}`);
+    showError(`Could not ${action.toLowerCase()} ${name}`, error);
   }
 }

@@ -22,7 +22,7 @@ function workloadRow(kind, workload, problems) {
   const ref = { kind, namespace: workload.metadata.namespace, name: workload.metadata.name };
   const podProblems = problems.get(formatRef(ref));
   const { done, total, updated, tone, text } = rolloutProgress(kind, workload, podProblems);
-  const amount = kind === "Job" ? `${done}/${total} succeeded` : `${done}/${total} ready, ${updated} up to date`;
+  const amount = kind === "Job" ? `${workload.summary.columns.Completions} succeeded` : `${done}/${total} ready, ${updated} up to date`;
   // The text has kubectl's counts, but the bar leaves out the pods that cannot be reached.
   const unreachable = kind === "Job" ? 0 : podProblems?.unreachable ?? 0;
   return { ref, done: Math.max(0, done - unreachable), total, tone, amount, text: `${kind} · ${text}` };

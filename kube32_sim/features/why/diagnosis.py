@@ -20,7 +20,7 @@ from kube32_sim.apimachinery.output.terminal import escape_unprintable, format_c
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import ADMIN, User
 from kube32_sim.apis.core.node_state import has_simulated_kubelet, is_node_ready
-from kube32_sim.apis.core.pod.state import is_finished, is_ready, is_terminating
+from kube32_sim.apis.core.pod.state import ORDINARY_WAITS, is_finished, is_ready, is_terminating
 from kube32_sim.apis.printers.helpers import format_labels
 from kube32_sim.apis.sim.annotations import NO_FAULT, get_node_fault
 from kube32_sim.apiserver.registry import logs
@@ -37,7 +37,6 @@ _SECTIONS = (
     ("init container", "initContainers", "initContainerStatuses"),
     ("container", "containers", "containerStatuses"),
 )
-_ORDINARY_WAITS = (None, "", "ContainerCreating", "PodInitializing")  # The dashboard's `objects.js` has them too.
 _SETUP_FAILURES = {
     "FailedAttachVolume": "volumes",
     "FailedMount": "volumes",
@@ -218,7 +217,7 @@ class PodDiagnoser:
     def _diagnose_container(self, pod: JsonObject, noun: str, spec: JsonObject, status: JsonObject) -> Problem | None:
         state = status.get("state") or {}
         waiting = state.get("waiting") or {}
-        reason = "" if waiting.get("reason") in _ORDINARY_WAITS else waiting["reason"]
+        reason = "" if waiting.get("reason") in ORDINARY_WAITS else waiting["reason"]
         clauses = []
         if reason == "CrashLoopBackOff":
             clauses.append(f"is in {reason}")

@@ -7,6 +7,7 @@ const load = (module) => import(pathToFileURL(`${process.argv[2]}/${module}`).hr
 /** Apply a list of [method, type, object] events and return each node's free resources. */
 async function replayEvents(events) {
   const state = new (await load("state.js")).State(() => {});
+  state.listPods([]);
   for (const [method, type, object] of events) state[method](type, object);
   return Object.fromEntries([...state.nodes].map(([name, node]) => [name, node.free]));
 }

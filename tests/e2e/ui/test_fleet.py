@@ -83,9 +83,8 @@ def test_marks_show_the_states_of_pods_and_open_them_by_keyboard(fleet: Browser)
     assert fleet.run(tones, item("node/esp32-s3-1")) == ["bad"]
     assert fleet.run(tones, item("node/esp32-s3-0")) == ["good", "waiting"]
     assert fleet.run(tones, item("node/esp32-s3-7")) == ["unknown"]
-    fleet.run("document.querySelector('#view').focus()")
-    for key in (Keys.TAB, Keys.RIGHT, Keys.TAB):
-        fleet.press(key)
+    fleet.run("document.querySelector('#tiles [data-ref=\"node/esp32-s3-0\"]').focus()")
+    fleet.press(Keys.TAB)
     assert fleet.focused() == "lamp: Running, 1/1 ready"
     fleet.press(Keys.ENTER)
     assert fleet.text("#details-title") == "lamp"

@@ -49,7 +49,7 @@ def test_map_of_whole_cluster_fits_on_one_screen_with_problems_first(browser: Br
     fits = "document.querySelector('#nodes').getBoundingClientRect().bottom <= innerHeight"
     if sized.size == 2:
         assert browser.run(f"return {fits}")
-        assert browser.texts("#boards h3") == [sized.first, sized.failed]
+        assert browser.texts("#boards h3") == [sized.failed, sized.first]
     if sized.size <= 60:
         assert len(browser.texts("#nodes h3")) == sized.size
         open_page(browser, sized.url, query="view=map")

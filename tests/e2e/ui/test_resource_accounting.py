@@ -1,24 +1,20 @@
-"""Test the web UI's resource accounting and manifest handling by running its modules in Node.js."""
+"""Test the web UI's resource accounting by running its modules in Node.js."""
 
 from __future__ import annotations
 
-import json
 from typing import Any
 
 import pytest
-from hypothesis import HealthCheck, example, given, settings
+from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from kube32_sim.apimachinery.quantity import parse_amount
-from kube32_sim.apimachinery.serializer.yamltext import YamlError, loads
-from kube32_sim.apis.core.pod.requests import compute_effective_pod_requests, get_container_requests_or_limits
 from kube32_sim.options import get_firmware
 from kube32_sim.scheduler.cache import SchedulerCache
 from kube32_sim.scheduler.kube32.algorithm import Kube32Algorithm
-from kube32_sim.scheduler.kube32.model import KUBE32, compute_pod_request
-from kube32_sim.scheduler.kubernetes.requests import compute_pod_requests
+from kube32_sim.scheduler.kube32.model import KUBE32
 from tests.e2e.ui.module_proxy import Modules
 from tests.support import objects
+from tests.support.summaries import with_summary
 
 pytestmark = pytest.mark.slow
 
@@ -29,43 +25,11 @@ HYPOTHESIS_SETTINGS = settings(
 )
 
 
-numbers = st.from_regex(r"[+-]?(0|[1-9][0-9]{0,5})(\.[0-9]{1,3})?", fullmatch=True)
-suffixes = st.sampled_from(["", "m", "k", "M", "G", "Ki", "Mi", "Gi", "e3", "E2"])
-quantities = st.builds(str.__add__, numbers, suffixes)
-
-
-@HYPOTHESIS_SETTINGS
-@given(text=quantities | st.sampled_from(["", "x", "1e", "1 Ki", "1KI", ".", "+", ".5Ki", "5.", "0.1m", "1E"]))
-@example(text="100.1Ki")
-@example(text="94000.1Gi")
-def test_quantity_parsing_matches_scheduler(modules: Modules, text: str) -> None:
-    assert modules("quantities.js", "parseQuantity", text) == parse_amount(text)
-
-
-resources = st.dictionaries(
-    st.sampled_from(["memory", "esp32.io/psram", "esp.io/psram", "esp32.io/gpio", "esp.io/gpio", "cpu"]),
-    st.sampled_from(["0", "1", "2", "16Ki", "100Ki", "1Mi", "1500m"]),
-    max_size=3,
-)
-declared = st.fixed_dictionaries({}, optional={"requests": resources, "limits": resources})
-containers = st.lists(
-    st.fixed_dictionaries({}, optional={"resources": declared, "restartPolicy": st.just("Always")}), max_size=3
-)
-specs = st.fixed_dictionaries(
-    {"containers": containers}, optional={"initContainers": containers, "resources": declared, "overhead": resources}
-)
-
-
-@HYPOTHESIS_SETTINGS
-@given(spec=specs)
-def test_pod_requests_match_scheduler(modules: Modules, spec: dict[str, Any]) -> None:
-    amounts = compute_pod_request(spec).amounts
-    assert modules("quantities.js", "boardRequests", spec)[:-1] == [amounts[index] for index in RESOURCE_INDEXES]
-    totals = compute_effective_pod_requests(
-        spec, lambda item: {name: parse_amount(text) for name, text in get_container_requests_or_limits(item).items()}
-    )
-    assert modules("quantities.js", "podRequests", spec)[0] == totals["memory"]
-    assert modules("quantities.js", "podRequests", spec)[-1] == compute_pod_requests(spec).get("cpu", 0)
+def replay(modules: Modules, events: list[list[Any]], firmware: str | None = None) -> Any:
+    """Return each node's free resources after some [method, type, object] events."""
+    kinds = {"nodeEvent": "Node", "podEvent": "Pod"}
+    summarized = [[method, kind, with_summary(kinds[method], obj, firmware)] for method, kind, obj in events]
+    return modules("", "replayEvents", summarized)
 
 
 pods = st.fixed_dictionaries(
@@ -134,7 +98,7 @@ def test_free_resources_match_scheduler_cache(
         name: [node.free[RESOURCE_INDEXES[0]], node.free[RESOURCE_INDEXES[2]]]
         for name, node in cache.table.nodes.items()
     }
-    actual = modules("", "replayEvents", [*events, ["setFirmware", firmware]])
+    actual = replay(modules, events, firmware)
     assert {name: [free[0], free[2]] for name, free in actual.items()} == expected
 
 
@@ -144,8 +108,8 @@ def test_size_of_a_pod_without_a_request_follows_the_firmware(
 ) -> None:
     node = objects.node("a", allocatable={"memory": "80Ki"})
     pod = objects.stored_pod("p", spec={"nodeName": "a"})
-    events = [["nodeEvent", "ADDED", node], ["podEvent", "ADDED", pod], ["setFirmware", firmware]]
-    assert modules("", "replayEvents", events)["a"][0] == free
+    events = [["nodeEvent", "ADDED", node], ["podEvent", "ADDED", pod]]
+    assert replay(modules, events, firmware)["a"][0] == free
 
 
 def board_pod(name: str, memory: str, revision: int, **status: Any) -> dict[str, Any]:
@@ -159,7 +123,7 @@ def compute_free_kib(modules: Modules, *pods: dict[str, Any], annotations: dict[
     metadata = {"resourceVersion": "10", "annotations": annotations or {}}
     node = objects.node("a", metadata=metadata, allocatable={"memory": "80Ki"})
     events = [["nodeEvent", "ADDED", node], *(["podEvent", "MODIFIED", pod] for pod in pods)]
-    return float(modules("", "replayEvents", events)["a"][0] / 1024)
+    return float(replay(modules, events)["a"][0] / 1024)
 
 
 @pytest.mark.parametrize("reason", ["InsufficientMemory", "BusInUse", "CrashLoopBackOff", "ContainerCreating"])
@@ -176,7 +140,7 @@ def test_cpu_request_does_not_keep_a_pod_off_its_board(modules: Modules) -> None
     node = objects.node("a", metadata={"resourceVersion": "10"}, allocatable={"memory": "80Ki", "cpu": "1"})
     pod = board_pod("p", "16Ki", 11)
     pod["spec"]["containers"][0]["resources"]["requests"]["cpu"] = "8"
-    assert modules("", "replayEvents", [["nodeEvent", "ADDED", node], ["podEvent", "ADDED", pod]])["a"][0] == 64 * 1024
+    assert replay(modules, [["nodeEvent", "ADDED", node], ["podEvent", "ADDED", pod]])["a"][0] == 64 * 1024
 
 
 @pytest.mark.parametrize(("memory", "free_gib"), [("1Gi", 3), ("5Gi", -1)])
@@ -184,10 +148,7 @@ def test_linux_node_counts_a_waiting_pod_even_if_it_does_not_fit(modules: Module
     metadata = {"resourceVersion": "10", "labels": {"kubernetes.io/os": "linux"}}
     node = objects.node("a", metadata=metadata, allocatable={"memory": "4Gi"})
     pod = board_pod("p", memory, 11, containerStatuses=[{"state": {"waiting": {"reason": "CrashLoopBackOff"}}}])
-    assert (
-        modules("", "replayEvents", [["nodeEvent", "ADDED", node], ["podEvent", "ADDED", pod]])["a"][0]
-        == free_gib << 30
-    )
+    assert replay(modules, [["nodeEvent", "ADDED", node], ["podEvent", "ADDED", pod]])["a"][0] == free_gib << 30
 
 
 def test_edited_pod_does_not_count_twice(modules: Modules) -> None:
@@ -198,73 +159,6 @@ def test_edited_pod_does_not_count_twice(modules: Modules) -> None:
 def test_free_memory_of_newer_firmware_comes_from_its_annotation(modules: Modules) -> None:
     running = board_pod("p", "16Ki", 9, phase="Running")
     assert compute_free_kib(modules, running, annotations={"kube32.io/memory-free": "12Ki"}) == 12
-
-
-values = st.recursive(
-    st.none() | st.booleans() | st.integers(-5, 5) | st.text("ab: -#\n'\"%&*", max_size=8),
-    lambda inner: (
-        st.lists(inner, max_size=3) | st.dictionaries(st.text("abc", min_size=1, max_size=3), inner, max_size=3)
-    ),
-    max_leaves=8,
-)
-documents = st.dictionaries(st.sampled_from(["kind", "metadata", "spec", "x"]), values, min_size=1, max_size=3)
-
-
-def preview_objects(modules: Modules, text: str) -> Any:
-    request = modules("manifests.js", "previewBody", text, "kube32")
-    if request["type"] == "application/json":
-        return json.loads(request["body"])["spec"]["objects"]
-    return loads(request["body"].encode())[0]["spec"]["objects"]
-
-
-@HYPOTHESIS_SETTINGS
-@given(manifests=st.lists(documents, min_size=1, max_size=4), data=st.data())
-def test_preview_body_preserves_generated_documents(
-    modules: Modules, manifests: list[Any], data: st.DataObject
-) -> None:
-    import yaml
-
-    flow, start = data.draw(st.sampled_from([None, True, False])), data.draw(st.booleans())
-    style = data.draw(st.sampled_from([None, "|", '"', "'"]))
-    text = yaml.safe_dump_all(manifests, default_flow_style=flow, explicit_start=start, default_style=style)
-    expected = [loads(yaml.safe_dump(manifest, default_style=style).encode())[0] for manifest in manifests]
-    assert preview_objects(modules, text) == expected
-
-
-@pytest.mark.parametrize(
-    ("text", "expected"),
-    [
-        ("a: 1\n", [{"a": 1}]),
-        ("# only\na: 1\n---\n# nothing\n---\nb: 2\n---\n", [{"a": 1}, {"b": 2}]),
-        ("--- # first\na: 1\n--- {b: 2}\n", [{"a": 1}, {"b": 2}]),
-        ("---\r\na: 1\r\n---\r\nb: 2\r\n", [{"a": 1}, {"b": 2}]),
-        ("\ufeffa: 1\n", [{"a": 1}]),
-        ("%YAML 1.1\n---\na: 1\n...\n# after\n---\nb: 2\n", [{"a": 1}, {"b": 2}]),
-        ("a: |\n  one\n\n    two\nb: >-\n  x\n  y\n", [{"a": "one\n\n  two\n", "b": "x y"}]),
-        ("a: |2\n   x\n", [{"a": " x\n"}]),
-        ("a: 'it''s\n\n  on'\nb: \"x\\\n  y\"\n", [{"a": "it's\non", "b": "xy"}]),
-        ("a: &x {b: 1}\nc: *x\n---\nd: &x 2\ne: *x\n", [{"a": {"b": 1}, "c": {"b": 1}}, {"d": 2, "e": 2}]),
-        ('{"a":\n\t1}', [{"a": 1}]),
-        ('[{"a": 1}, {"b": 2}]', [{"a": 1}, {"b": 2}]),
-    ],
-)
-def test_preview_body_handles_yaml_and_json_syntax_variants(modules: Modules, text: str, expected: Any) -> None:
-    assert preview_objects(modules, text) == expected
-
-
-@HYPOTHESIS_SETTINGS
-@given(before=st.lists(st.sampled_from(["a: 1", "---", "# x", "", "b: [1,", "  2]"]), max_size=6))
-def test_yaml_errors_report_original_line_numbers(modules: Modules, before: list[str]) -> None:
-    marked = [*before, "mark: here"]
-    request = modules("manifests.js", "previewBody", "\n".join(marked), "kube32")
-    line_number = next(number for number, line in enumerate(request["body"].split("\n"), 1) if "mark: here" in line)
-    message = modules("manifests.js", "adjustLineNumbers", f"yaml: line {line_number}: it is wrong", request["offset"])
-    assert message == f"yaml: line {len(marked)}: it is wrong"
-
-
-def test_invalid_yaml_stays_invalid_in_preview_body(modules: Modules) -> None:
-    with pytest.raises(YamlError):
-        preview_objects(modules, "a: [1\n")
 
 
 def test_bytes_are_formatted_with_binary_suffixes(modules: Modules) -> None:

@@ -12,6 +12,7 @@ from tests.e2e.ui.helpers import watched_node
 from tests.e2e.ui.module_proxy import Modules
 from tests.support.objects import pod
 from tests.support.servers import CLONE
+from tests.support.summaries import with_summary
 
 pytestmark = pytest.mark.slow
 
@@ -20,6 +21,10 @@ JOB_FAILED = {"type": "Failed", "status": "True", "reason": "BackoffLimitExceede
 THREE = {"replicas": 3}
 OUTDATED_DAEMONS = {"desiredNumberScheduled": 500, "currentNumberScheduled": 500, "numberReady": 498}
 PARTITIONED = {"replicas": 3, "updateStrategy": {"rollingUpdate": {"partition": 2}}}
+
+
+def read_record(modules: Modules, kind: str, obj: JsonObject) -> JsonObject:
+    return dict(modules("objects.js", f"{kind.lower()}Record", with_summary(kind, obj)))
 
 
 def counts(current: int, updated: int, available: int) -> JsonObject:
@@ -61,9 +66,9 @@ def test_rollout_progress_counts_ready_pods_as_kubectl_does(
     ],
 )
 def test_failing_container_degrades_its_node(modules: Modules, field: str, state: JsonObject, shown: str) -> None:
-    record = modules("objects.js", "podRecord", pod("p", status={field: [{"state": state}]}))
+    record = read_record(modules, "Pod", pod("p", status={field: [{"state": state}]}))
     assert record["shown"] == shown
-    health = modules("health.js", "nodeHealth", modules("objects.js", "nodeRecord", watched_node("n")), [record])
+    health = modules("health.js", "nodeHealth", read_record(modules, "Node", watched_node("n")), [record])
     assert health == {"state": "degraded", "text": "Ready, 1 pod failing"}
 
 
@@ -72,19 +77,22 @@ def test_condition_that_was_never_reported_does_not_degrade_a_node(modules: Modu
     node = watched_node("n")
     unknown = {"type": "DiskPressure", "status": "Unknown", "reason": reason}
     node["status"]["conditions"] = [{"type": "Ready", "status": "True"}, unknown]
-    assert modules("health.js", "nodeHealth", modules("objects.js", "nodeRecord", node), [])["text"] == text
+    assert modules("health.js", "nodeHealth", read_record(modules, "Node", node), [])["text"] == text
 
 
 def test_pod_that_node_controller_marked_unready_is_not_healthy(modules: Modules) -> None:
     conditions = [{"type": "Ready", "status": "False"}]
-    status = {"phase": "Running", "conditions": conditions, "containerStatuses": [{"ready": True}]}
-    assert modules("objects.js", "podRecord", pod("p", status=status))["tone"] == "waiting"
+    status = {
+        "phase": "Running",
+        "conditions": conditions,
+        "containerStatuses": [{"ready": True, "state": {"running": {}}}],
+    }
+    assert read_record(modules, "Pod", pod("p", status=status))["tone"] == "waiting"
 
 
 def read_waiting_pod(modules: Modules, reason: str) -> JsonObject:
     status = {"phase": "Pending", "containerStatuses": [{"state": {"waiting": {"reason": reason}}}]}
-    record: JsonObject = modules("objects.js", "podRecord", pod("p", spec={"nodeName": "n"}, status=status))
-    return record
+    return read_record(modules, "Pod", pod("p", spec={"nodeName": "n"}, status=status))
 
 
 @pytest.mark.parametrize("reason", [*RETRY_SECONDS, IMAGE_ERROR, CRASH_LOOP_BACK_OFF])
@@ -107,12 +115,12 @@ def test_waiting_victim_of_kestrel_counts_as_pending(modules: Modules) -> None:
         for example in ("bus-logger.yaml", "bus-alarm.yaml"):
             cluster.apply(CLONE / "examples" / example)
             cluster.advance("10s")
-        record = modules("objects.js", "podRecord", cluster.get("pod/logger"))
+        record = read_record(modules, "Pod", cluster.get("pod/logger"))
     assert record["pending"]
     assert record["shown"] == "Pending"
 
 
 def test_bound_pod_that_its_board_has_not_seen_yet_counts_as_pending(modules: Modules) -> None:
-    record = modules("objects.js", "podRecord", pod("p", spec={"nodeName": "n"}, status={"phase": "Pending"}))
+    record = read_record(modules, "Pod", pod("p", spec={"nodeName": "n"}, status={"phase": "Pending"}))
     assert record["pending"]
     assert record["message"] == "Pending on node n"

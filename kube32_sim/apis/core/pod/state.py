@@ -10,6 +10,8 @@ from kube32_sim.apimachinery.types import JsonObject
 SYSTEM_CRITICAL_PRIORITY = 2_000_000_000
 SCHEDULER_NAMES = frozenset(("", "default-scheduler"))
 """Values of `spec.schedulerName` that the built-in scheduler handles."""
+ORDINARY_WAITS = (None, "", "ContainerCreating", "PodInitializing")
+"""A container that waits for any other reason needs attention."""
 
 
 def is_terminating(pod: JsonObject) -> bool:

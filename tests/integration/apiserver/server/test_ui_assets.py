@@ -40,10 +40,10 @@ async def test_head_returns_content_length(wire: RawConnection) -> None:
     assert int(response.header("Content-Length")) == len(ui.load_files()["/ui/"].content)
 
 
-@pytest.mark.parametrize("path", ["/ui", "/ui?x=1"])
-async def test_path_without_trailing_slash_redirects(wire: RawConnection, path: str) -> None:
+@pytest.mark.parametrize(("path", "location"), [("/ui", "ui/"), ("/ui?filter=a%26b+c", "ui/?filter=a%26b+c")])
+async def test_path_without_trailing_slash_redirects(wire: RawConnection, path: str, location: str) -> None:
     response = await wire("GET", path)
-    assert (response.status, response.header("Location")) == (308, "ui/")
+    assert (response.status, response.header("Location")) == (308, location)
 
 
 @pytest.mark.parametrize("method", ["POST", "PUT", "PATCH", "DELETE", "OPTIONS"])
