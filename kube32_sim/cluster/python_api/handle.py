@@ -326,7 +326,8 @@ class Kube32(_Handle):
         status other than 0, the test fails with its traceback. The program is stopped when the test or fixture that
         started it ends, or when you call `stop()` on the result. For a script, `kill()` is a power cut.
 
-        What a function returns is ignored. If `main` returns an exit status, write `start(lambda: sys.exit(main()))`.
+        An integer that a function returns counts as its exit status. A crashed asyncio task fails the test too, unless
+        the program retrieves its exception.
 
         Args:
             program: A function, a coroutine function, the path of a script, or "-m", as in

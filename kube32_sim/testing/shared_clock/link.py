@@ -31,7 +31,7 @@ QUESTION_BYTES = 16  # A question is its serial number in this many digits. The 
 
 # An "exit" is a SystemExit, and an "abort" any other error that is no Exception, such as a CancelledError.
 ReportKind = Literal[
-    "crash", "abort", "exit", "missing-module", "refusal", "warning", "substitute", "signalled", "destination"
+    "crash", "task", "abort", "exit", "missing-module", "refusal", "warning", "substitute", "signalled", "destination"
 ]
 
 

@@ -30,6 +30,7 @@ from kube32_sim.testing.shared_clock.follower import AnsweringThread, FollowingT
 from kube32_sim.testing.shared_clock.link import REPORTS_FILE, Launch, ReportKind, map_time
 from kube32_sim.testing.shared_clock.sockets import find_ready, wait_for_selector
 from kube32_sim.testing.shared_clock.stacks import serve_stacks
+from kube32_sim.testing.shared_clock.tasks import TaskCrashes, watch_tasks
 from kube32_sim.testing.shared_clock.threads import ThreadTable
 
 if sys.platform == "linux":
@@ -125,9 +126,31 @@ def _share_clock(launch: Launch, report: Report) -> None:
     table.on_thread_error = partial(_report_thread_error, report)
     tracked = AnsweringThread(table, connection)
     table.current.thread = table.threads[tracked.thread] = tracked
-    stdlib.patch_standard_library(table, wait_for_selector)
+    report_tasks = _watch_tasks(report)
+
+    def report_and_wait(*args: Any, **named: Any) -> Any:
+        report_tasks()  # A signal may end the script in this wait, without running its exit handlers.
+        return wait_for_selector(*args, **named)
+
+    atexit.register(report_tasks)
+    stdlib.patch_standard_library(table, report_and_wait)
     stdlib.join_threads_at_exit(tracked)
     vars(_thread)["start_new_thread"] = stdlib.start_daemon_thread  # Scripts for MicroPython have no `threading`.
+
+
+def _watch_tasks(report: Report) -> Callable[[], None]:
+    """Return a function that reports the first unretrieved crash of a task, or "", if that has changed."""
+    crashes = TaskCrashes(lambda: report("crash", crashes.describe_first() or ""))
+    watch_tasks(lambda: crashes)
+    reported = None
+
+    def report_change() -> None:
+        nonlocal reported
+        if (crash := crashes.describe_first()) != reported:
+            reported = crash
+            report("task", crash or "")
+
+    return report_change
 
 
 def _report_destinations(report: Report) -> None:

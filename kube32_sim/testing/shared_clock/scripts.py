@@ -100,6 +100,7 @@ class RunningScript:
         self.failure: str | None = None
         self.missing_module: str | None = None
         self._ending: str | None = None
+        self._task_crash = ""  # The script may still retrieve it.
         self._driver = driver
         self._config = config
         self._isolation = ensure_isolation(config)
@@ -163,6 +164,8 @@ class RunningScript:
                 self._handle_report(*loads(line))
             if status is None:
                 return
+            if self._task_crash:
+                self._fail(self._task_crash, is_from_before_stop=True)
             if status > 0:
                 self._fail_for_exit(f"it exited with status {status}")
             elif status < 0:
@@ -179,6 +182,9 @@ class RunningScript:
                 add_warning(self._config, f"the program {self.name} crashed while it was being stopped:\n{text}")
             case "crash" | "abort":
                 self._fail(text)
+            case "task":
+                # A crash that is first reported during the stop may be a result of it.
+                self._task_crash = "" if self._is_stopping else text
             case "exit":
                 self._fail_for_exit(text)
             case "destination":
@@ -196,8 +202,8 @@ class RunningScript:
             case "signalled":
                 self._is_signalled = True
 
-    def _fail(self, reason: str) -> None:
-        if not self._has_failed and not self._is_stopping:
+    def _fail(self, reason: str, *, is_from_before_stop: bool = False) -> None:
+        if not self._has_failed and (is_from_before_stop or not self._is_stopping):
             self._has_failed = True
             self.failure = f"the program {self.name} failed:\n{reason}"
             self._on_failure()
