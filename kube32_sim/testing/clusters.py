@@ -16,6 +16,7 @@ import pytest
 from kube32_sim.options import OptionError
 from kube32_sim.testing.isolation.plugin import ensure_isolation
 from kube32_sim.testing.options import (
+    FACTORY_FIXTURE,
     FIXTURE,
     SESSION_FIXTURE,
     TEMPLATE_FIXTURE,
@@ -116,6 +117,8 @@ def start_cluster(
         raise pytest.UsageError(context + replace_flags(str(error), fixture)) from None
     running = get_running_cluster(handle)
     isolation.allow(running)
+    if fixture != FACTORY_FIXTURE:
+        running.unfollow_kubeconfig()  # The plugin sets the variable for this cluster, and updates the libraries too.
     # A marker cannot change the profile of a copy, so suggest the settings, which configure its template.
     running.operations.reword_hints = partial(reword_hints, fixture=fixture if template is None else SESSION_FIXTURE)
     running.operations.ineffective_calls.is_in_test_function = lambda: config.stash.get(IS_IN_TEST_FUNCTION, False)

@@ -17,6 +17,8 @@ from kube32_sim.options.values import CountsOrFile, File, Group
 FIXTURE = "kube32"
 SESSION_FIXTURE = "kube32_session"
 TEMPLATE_FIXTURE = "kube32_template"
+FACTORY_FIXTURE = "kube32_factory"
+CLUSTER_FIXTURES = frozenset((FIXTURE, SESSION_FIXTURE, FACTORY_FIXTURE))
 ISOLATE_SETTING = "kube32_isolate"
 PRIVATE_HOME_SETTING = "kube32_private_home"
 IN_CLUSTER_SETTING = "kube32_in_cluster"
@@ -121,8 +123,8 @@ def add_warning(config: pytest.Config, text: str) -> None:
 def add_options(parser: pytest.Parser) -> None:
     parser.addini(
         ISOLATE_SETTING,
-        "kube32-sim: When to isolate the pytest process from the clusters in your own kubeconfig: from the start "
-        "(true), once a test that uses a simulated cluster is collected (auto, the default), or never (false).",
+        "kube32-sim: Whether to isolate the pytest process from the clusters in your own kubeconfig: if the run's test "
+        "files use a simulated cluster (auto, the default), always (true), or never (false).",
         type="bool",
         default="auto",
     )

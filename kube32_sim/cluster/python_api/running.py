@@ -19,6 +19,7 @@ from kube32_sim.apimachinery.util.threads import THREAD_NAME
 from kube32_sim.client.kubeconfig import to_absolute_path, write_kubeconfig
 from kube32_sim.cluster.engine import Engine
 from kube32_sim.cluster.event_loop import acquire_loop, release_loop
+from kube32_sim.cluster.python_api.kubeconfig_variable import add_kubeconfig, remove_kubeconfig
 from kube32_sim.cluster.python_api.operations import ClusterOperations
 from kube32_sim.cluster.python_api.unawaited import UnawaitedCalls
 from kube32_sim.features.pacing.concurrent_code import CALLER_TASKS, awaits_current_task, list_other_tasks
@@ -41,6 +42,7 @@ class RunningCluster:
         self.unawaited = UnawaitedCalls()
         self.is_closed = False
         self._temp_dir: str | None = None
+        self._followed_kubeconfig: Path | None = None
         self._background = acquire_loop()
         self._start_lock = asyncio.Lock()
         self._close_lock = threading.Lock()
@@ -52,6 +54,8 @@ class RunningCluster:
             await self.engine.start()
         if self.engine.options.requires_authentication:  # A command in a hint then needs the file's credentials.
             self.engine.address.kubeconfig = self.ensure_kubeconfig()
+        if self.engine.options.kubeconfig is not None:
+            self._follow_kubeconfig()
         self.engine.history.log_requests()
         self.engine.history.log_events()
         if self.engine.clock.mode != "Real":
@@ -93,7 +97,17 @@ class RunningCluster:
                 raise RuntimeError("this cluster is closed")
             self._temp_dir = tempfile.mkdtemp(prefix="kube32-sim-")
             write_kubeconfig(Path(self._temp_dir) / "kubeconfig", self.engine.access)
+            self._follow_kubeconfig()
         return Path(self._temp_dir) / "kubeconfig"
+
+    def _follow_kubeconfig(self) -> None:
+        self._followed_kubeconfig = self.ensure_kubeconfig()
+        add_kubeconfig(self._followed_kubeconfig)
+
+    def unfollow_kubeconfig(self) -> None:
+        """Stop updating the client libraries when $KUBECONFIG comes to name this cluster's file."""
+        if self._followed_kubeconfig is not None:
+            remove_kubeconfig(self._followed_kubeconfig)
 
     def close(self) -> None:
         """Stop the cluster, or wait for the thread that is stopping it. Repeated calls have no effect."""
@@ -109,6 +123,7 @@ class RunningCluster:
                 self._background.run(self._stop_engine())
             finally:
                 release_loop()
+                self.unfollow_kubeconfig()
                 if self._temp_dir is not None:
                     shutil.rmtree(self._temp_dir, ignore_errors=True)
 

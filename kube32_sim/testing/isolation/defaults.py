@@ -24,9 +24,10 @@ from weakref import WeakKeyDictionary
 import pytest
 
 from kube32_sim.apimachinery.mock_defenses.unmocked import is_link, unmocked_os
+from kube32_sim.apimachinery.util.client_libraries import DEFAULT_LOCATION, PACKAGES, list_config_modules
 from kube32_sim.testing.environment import CLUSTER_SELECTORS, build_proxy_exemption, has_proxy
 from kube32_sim.testing.isolation.address import ProcessAddress
-from kube32_sim.testing.isolation.libraries import PACKAGES, ClientSettings, ImportHook
+from kube32_sim.testing.isolation.libraries import ClientSettings, ImportHook
 from kube32_sim.testing.isolation.user_clusters import split_kubeconfigs
 
 if TYPE_CHECKING:
@@ -34,7 +35,6 @@ if TYPE_CHECKING:
 
 _VARIABLES = re.compile(f"{CLUSTER_SELECTORS.pattern}|KUBECONFIG|KUBECACHEDIR|KUBERC")
 _HOME_VARIABLES = ("HOME", "USERPROFILE") if sys.platform == "win32" else ("HOME",)
-_LOCATION = "KUBE_CONFIG_DEFAULT_LOCATION"  # the copy of $KUBECONFIG that the client libraries make at import
 
 
 class Target(NamedTuple):
@@ -64,10 +64,9 @@ def set_kubeconfig_variable(paths: str, monkeypatch: pytest.MonkeyPatch) -> None
 def _build_library_state(location: str) -> dict[tuple[Any, str], Any]:
     """Return the attributes in which the imported libraries remember a cluster, with their values after import."""
     state: dict[tuple[Any, str], Any] = {(_find_class("kr8s._api", "Api"), "_instances"): {}}
+    state |= {(module, DEFAULT_LOCATION): location for module in list_config_modules()}
     for package in PACKAGES:
         state |= {
-            (sys.modules.get(f"{package}.config"), _LOCATION): location,
-            (sys.modules.get(f"{package}.config.kube_config"), _LOCATION): location,
             (_find_class(f"{package}.client.configuration", "Configuration"), "_default"): None,
             (_find_class(f"{package}.client.api_client", "ApiClient"), "_default"): None,
         }

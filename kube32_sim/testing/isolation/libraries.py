@@ -8,7 +8,7 @@ from importlib.machinery import ModuleSpec, PathFinder
 from types import ModuleType
 from typing import Any, NamedTuple
 
-PACKAGES = ("kubernetes", "kubernetes.aio", "kubernetes_asyncio")
+from kube32_sim.apimachinery.util.client_libraries import PACKAGES
 
 
 class ClientSettings(NamedTuple):
