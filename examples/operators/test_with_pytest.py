@@ -3,7 +3,7 @@
     python3 run.py test examples/operators/test_with_pytest.py
 
 Outside the clone, copy this file and the `blinky` directory, and run `pip install PATH-OF-THE-CLONE kopf kubernetes
-pytest`. Set `kube32_isolate = true` in pytest.ini, so that even code that runs at import cannot reach your clusters.
+pytest`.
 """
 
 from __future__ import annotations

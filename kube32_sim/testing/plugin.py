@@ -84,9 +84,11 @@ def pytest_sessionstart(session: pytest.Session) -> None:
 
 
 @pytest.hookimpl(tryfirst=True)  # Run before any conftest.py, which may import the simulator or create a client.
-def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
+def pytest_load_initial_conftests(early_config: pytest.Config, parser: pytest.Parser, args: list[str]) -> None:
     _ensure_shared_clock(early_config)
-    ensure_isolation(early_config)
+    _, unknown_options = parser.parse_known_and_unknown_args(args)
+    arguments = early_config.known_args_namespace.file_or_dir
+    ensure_isolation(early_config).begin_if_used(arguments, may_be_values=bool(unknown_options))
     if early_config.known_args_namespace.kube32_kind:
         from kube32_sim.testing.kind.plugin import KindStandIn  # This loads the whole simulator.
 
@@ -135,9 +137,9 @@ def pytest_configure(config: pytest.Config) -> None:
     text = "kube32(**options): configure the kube32 fixture's cluster with fields of kube32_sim.ServeOptions"
     config.addinivalue_line("markers", text)
     config.stash.setdefault(CLUSTERS, [])
-    # If a conftest.py loads the plugin, the earlier hook is not called.
+    # If a conftest.py loads the plugin, the earlier hook is not called. Its options may also change the arguments.
     _ensure_shared_clock(config)
-    ensure_isolation(config)
+    ensure_isolation(config).begin_if_used(config.getoption("file_or_dir"))
     for flag, plugin in (("--kube32-cluster", SUITE_PLUGIN), ("--kube32-kind", KIND_PLUGIN)):
         if config.getoption(flag) and not config.pluginmanager.has_plugin(plugin):
             raise pytest.UsageError(

@@ -51,8 +51,7 @@ from kube32_sim.testing.options import ISOLATE_SETTING, read_switch
 ADVICE = (
     "kube32-sim's own test suite does not use isolation, and a test inside the clone inherits its settings. "
     "Here, only a client that is created inside a test with the kube32 fixture reaches the simulator. "
-    "Your own tests belong in a directory outside the clone, such as ~/demo, with a pytest.ini that sets "
-    "kube32_isolate = true; see docs/how-to/testing.md."
+    "Your own tests belong in a directory outside the clone, such as ~/demo; see docs/how-to/testing.md."
 )
 _FILES_VARIABLE = "KUBE32_SIM_GUARDED_FILES"  # An xdist worker does not inherit the user's own $KUBECONFIG.
 _POD_TOKEN = "/var/run/secrets/kubernetes.io/serviceaccount/token"

@@ -33,9 +33,8 @@ HOME_REMEDY = (
     "simulator."
 )
 REMEDIES = (
-    "This whole pytest run is isolated from your own clusters. With kube32_isolate = true, the default kubeconfig "
-    f"leads to the simulator even at import. {HOME_REMEDY} Tests of a real cluster need a run of their own, with "
-    "kube32_isolate = false."
+    f"This whole pytest run is isolated from your own clusters. {HOME_REMEDY} Tests of a real cluster need a run of "
+    "their own: name only their files, or set kube32_isolate = false."
 )
 _PROXY_REQUEST = re.compile(rb"(?:CONNECT |[A-Z]+ (?=http://))([!-~]+) HTTP/")
 _SHELLS = ("sh", "bash", "dash", "zsh")
@@ -52,7 +51,6 @@ class Guard:
 
     Attributes:
         remedies: The sentences that end each refusal.
-        first_advice: A text to append to the first refusal.
         has_inherited_proxy: A program that gets the simulator's kubeconfig also needs an exemption from a proxy.
         has_seen_io: The current test has used the network or started a program.
         record_refusal: Is called with the message of each refusal, which must fail the test even if it is caught.
@@ -63,7 +61,6 @@ class Guard:
     def __init__(self, clusters: UserClusters, get_kubeconfig: Callable[[], Path], warn: Callable[[str], None]) -> None:
         """`get_kubeconfig` returns the simulator's kubeconfig, for a subprocess that needs one."""
         self.remedies = REMEDIES
-        self.first_advice = ""
         self.has_inherited_proxy = False
         self.has_seen_io = False
         self.cluster_ports: set[int] = set()
@@ -232,13 +229,11 @@ class Guard:
 
     def _refuse(self, attempt: str) -> None:
         message = f"kube32-sim: {attempt}. {self.remedies}"
-        error = IsolationError(message + self.first_advice)
         self.record_refusal(message)
-        raise error
+        raise IsolationError(message)
 
     def _add_refusal(self, message: str) -> None:
-        self._refusals.append(message + self.first_advice)
-        self.first_advice = ""
+        self._refusals.append(message)
 
 
 def _wrap(original: Callable[..., Any], replacement: Callable[..., Any]) -> Callable[..., Any]:

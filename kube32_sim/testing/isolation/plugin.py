@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Generator, Iterator
+from collections.abc import Generator, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
@@ -16,11 +16,13 @@ import pytest
 from kube32_sim.testing.environment import HOST
 from kube32_sim.testing.isolation.address import ProcessAddress
 from kube32_sim.testing.isolation.defaults import Defaults, Target, set_kubeconfig_variable
+from kube32_sim.testing.isolation.evidence import uses_simulator
 from kube32_sim.testing.isolation.guard import REMEDIES, Guard
 from kube32_sim.testing.isolation.leftover_threads import LeftoverThreads, Owner
 from kube32_sim.testing.isolation.libraries import ClientSettings
 from kube32_sim.testing.isolation.user_clusters import UserClusters, split_kubeconfigs
 from kube32_sim.testing.options import (
+    CLUSTER_FIXTURES,
     FIXTURE,
     IN_CLUSTER_SETTING,
     ISOLATE_SETTING,
@@ -41,10 +43,6 @@ _UNSET_HINT = (
     "Isolation sets KUBECONFIG. If this test expects that variable to be unset, begin the test with "
     'monkeypatch.delenv("KUBECONFIG", raising=False).'
 )
-_AUTO_ADVICE = (
-    " The default, auto, does not protect code that runs at import, or a run that collects no test with a kube32 "
-    "fixture, so set kube32_isolate = true."
-)
 
 
 def ensure_isolation(config: pytest.Config) -> Isolation:
@@ -55,7 +53,7 @@ def ensure_isolation(config: pytest.Config) -> Isolation:
 
 
 def _has_cluster_fixture(item: pytest.Item) -> bool:
-    return not {FIXTURE, SESSION_FIXTURE, f"{FIXTURE}_factory"}.isdisjoint(getattr(item, "fixturenames", ()))
+    return not CLUSTER_FIXTURES.isdisjoint(getattr(item, "fixturenames", ()))
 
 
 class Isolation:
@@ -86,13 +84,20 @@ class Isolation:
         self.guard = Guard(self.clusters, lambda: self._defaults.target.kubeconfig, warn)
         self.guard.check_own_port = self._check_own_port
         self.guard.has_inherited_proxy = self._defaults.has_inherited_proxy
-        self.guard.first_advice = _AUTO_ADVICE if setting is None else ""
         self._has_begun = False
+        self._checked_arguments: Sequence[str] | None = None
         self._items: list[pytest.Item] = []  # including those that are deselected later
         if self._is_enabled:
             config.pluginmanager.register(self, "kube32-isolation")
         if setting:
             self._begin()
+
+    def begin_if_used(self, arguments: Sequence[str], *, may_be_values: bool = False) -> None:
+        """Begin isolation if the files that pytest's arguments name use the simulator. See `uses_simulator`."""
+        if self._is_enabled and not self._has_begun and arguments != self._checked_arguments:
+            self._checked_arguments = None if may_be_values else arguments
+            if uses_simulator(self._config, arguments, may_be_values=may_be_values):
+                self._begin()
 
     def _begin(self) -> None:
         if self._is_enabled and not self._has_begun:

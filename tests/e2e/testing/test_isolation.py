@@ -22,7 +22,7 @@ SELECTORS = (
     "KUBE_CONFIG_PATHS",
     "KUBE_HOST",
 )
-REFUSAL = "*tried to reach {0.url}, which is listed in {0.kubeconfig}. *kube32_isolate = true*kube32_isolate = false*"
+REFUSAL = "*tried to reach {0.url}, which is listed in {0.kubeconfig}. *kube32_isolate = false*"
 HELPERS = """
 import contextlib, os, pathlib, socket, subprocess, sys, urllib.request, pytest, yaml
 
@@ -330,9 +330,10 @@ def saved_environment():
     with mock.patch.dict(os.environ):
         yield
 
-def test_request_at_run_time(request, saved_environment):
+@pytest.mark.parametrize("name", ["kube32"])
+def test_request_at_run_time(request, saved_environment, name):
     reach("nodes")
-    cluster = request.getfixturevalue("kube32")
+    cluster = request.getfixturevalue(name)
     assert_leads_to(server(), cluster)
 """
 
@@ -485,8 +486,7 @@ def test_kubeconfig_of_a_fixture_is_protected(suite: Suite, production: Kube32, 
     suite.write(conftest=STAGING, test_it=CHOSEN_BY_A_FIXTURE)
     result = suite.run(mode, "-rN")
     result.assert_outcomes(passed=1, failed=2)
-    result.stdout.fnmatch_lines([f"*{production.url}, which is listed in {staging}. *kube32_isolate = true*"] * 2)
-    assert result.stdout.str().count("set kube32_isolate = true") == (1 if "auto" in mode else 0)
+    result.stdout.fnmatch_lines([f"*{production.url}, which is listed in {staging}. *"] * 2)
 
 
 @pytest.mark.slow
@@ -630,7 +630,7 @@ def test_attempt_fails_the_test_however_it_ends(suite: Suite, production: Kube32
     result.stdout.fnmatch_lines(["_* *test_* *_", REFUSAL.format(production)] * 6)
 
 
-CLIENTS = """
+EARLY_CLIENTS = """
 from helpers import *
 import asyncio, kopf, kr8s, kubernetes, kubernetes_asyncio, lightkube, logging
 from lightkube.resources.core_v1 import Node, Secret
@@ -660,6 +660,9 @@ def with_lightkube():
 EARLY = {create: create() for create in (with_kubernetes, with_kubernetes_asyncio, with_kr8s, with_lightkube)}
 for list_nodes, _ in EARLY.values():
     list_nodes()
+"""
+CLIENTS = """
+from early_clients import *
 
 @pytest.fixture(params=list(EARLY))
 def create(request):
@@ -692,7 +695,8 @@ def test_clients_are_redirected_or_refused(
 ) -> None:
     monkeypatch.setenv("PATH", str(Path(HELM[4].path()).parent), prepend=os.pathsep)
     monkeypatch.setenv("HELM_KUBEAPISERVER", production.url)
-    suite.write(test_it=CLIENTS)
+    monkeypatch.setenv("PYTEST_PLUGINS", "early_clients", prepend=",")  # A plugin is loaded before isolation begins.
+    suite.write(early_clients=EARLY_CLIENTS, test_it=CLIENTS)
     result = suite.run("-o", f"kube32_tls_self_signed={str(tls).lower()}", "-okube32_private_home=true", "--tb=short")
     result.assert_outcomes(passed=8, failed=8)
     result.stdout.fnmatch_lines(["_* test_early_client_is_refused*", REFUSAL.format(production)] * 8)
@@ -849,7 +853,7 @@ def test_in_cluster_setting_refuses_the_cluster_in_which_pytest_runs(
     monkeypatch.setenv("KUBERNETES_SERVICE_PORT", production.url.rpartition(":")[2])
     suite.write(test_it=IN_A_POD, script="from helpers import *; try_to_reach()")
     refusal = "*tried to reach *, which is listed in $KUBERNETES_SERVICE_HOST*"
-    suite.run("-k", "test_client").stdout.fnmatch_lines([refusal, "hint: *kube32_in_cluster = true*"])
+    suite.run("-k", "test_client").stdout.fnmatch_lines(["*host/port is not set*", "hint: *kube32_in_cluster = true*"])
     result = suite.run("-okube32_in_cluster=true", "-okube32_clock=shared")
     result.assert_outcomes(passed=1, failed=2)
     result.stdout.fnmatch_lines(["_* test_attempt *", refusal, "_* test_attempt_of_a_script *", refusal])

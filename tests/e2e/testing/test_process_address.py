@@ -41,7 +41,7 @@ twice = pytest.mark.parametrize("attempt", [1, 2])
 
 @pytest.fixture(autouse=True)
 def project(suite: Suite) -> None:
-    suite.settings(f"{SETTINGS}kube32_isolate = true\n")
+    suite.settings(SETTINGS)
     suite.write(app=APP, helpers=HELPERS)
 
 
@@ -483,8 +483,7 @@ def test_fixture_that_reaches_the_session_before_or_after_kube32_gets_a_warning(
     result.stdout.fnmatch_lines(["*::test_set_up", "*::test_teardown", "*must depend on kube32*"])
 
 
-def test_failed_import_without_the_setting_names_it(suite: Suite) -> None:
-    suite.settings(SETTINGS)
-    suite.write(test_app="import app\n\ndef test_app(kube32): pass")
+def test_failed_import_before_isolation_names_the_setting(suite: Suite) -> None:
+    suite.write(test_app="import app\n\ndef test_app(): pass")
     result = suite.run()
     result.stdout.fnmatch_lines(["*ConfigException*", "hint: *put `kube32_isolate = true` in pytest.ini"])

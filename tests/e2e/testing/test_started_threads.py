@@ -16,7 +16,7 @@ TIME_LIMIT = 120  # real seconds after which a run counts as hanging
 
 @pytest.fixture
 def shared(suite: Suite) -> Suite:
-    suite.settings(f"{SETTINGS}kube32_clock = shared\nkube32_isolate = true\n")
+    suite.settings(f"{SETTINGS}kube32_clock = shared\n")
     return suite
 
 

@@ -1,0 +1,134 @@
+"""Run suites under the default settings, while a second simulator plays the cluster in the user's `~/.kube/config`."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterator
+
+import pytest
+
+from kube32_sim import Cluster
+from kube32_sim.testing import Kube32
+from tests.support.plugin import DISABLED_PLUGINS, Suite
+
+APP = """
+import contextlib, os, pathlib, urllib.request, yaml
+
+def write():
+    kubeconfig = pathlib.Path(os.environ.get("KUBECONFIG", "~/.kube/config")).expanduser()
+    server = yaml.safe_load(kubeconfig.read_text())["clusters"][0]["cluster"]["server"]
+    body, headers = b'{"metadata": {"generateName": "a"}}', {"Content-Type": "application/json"}
+    request = urllib.request.Request(f"{server}/api/v1/namespaces/default/configmaps", body, headers)
+    urllib.request.urlopen(request).close()
+
+def try_to_write():
+    with contextlib.suppress(OSError):
+        write()
+"""
+AT_IMPORT = "import app\napp.try_to_write()\n"
+TESTS = """
+import app
+
+def test_with_fixture(kube32):
+    app.write()
+
+def test_without_fixture():
+    app.write()
+"""
+OFFICIAL_CLIENT = """
+import os, sys
+from kubernetes import client, config
+from kube32_sim import Cluster
+
+def write(name):
+    config.load_kube_config()
+    client.CoreV1Api().create_namespaced_config_map("default", {"metadata": {"name": name}})
+
+def test_it():
+    for _ in range(2):
+        with Cluster(nodes=0) as cluster:
+            os.environ["KUBECONFIG"] = cluster.kubeconfig
+            write("simulated")
+            cluster.get("configmap/simulated")
+"""
+
+
+@pytest.fixture(autouse=True)
+def keep_modules(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Stop pytester from unloading the modules that a cluster imports, since C extensions cannot be loaded twice."""
+    monkeypatch.setattr("_pytest.pytester.SysModulesSnapshot.restore", lambda _: None)
+
+
+@pytest.fixture
+def production(suite: Suite) -> Iterator[Kube32]:
+    suite.write(app=APP)
+    with Cluster(nodes=0, kubeconfig=suite.home / ".kube/config") as cluster:
+        yield cluster
+
+
+@pytest.mark.parametrize("options", [(), pytest.param(("-n", "1"), marks=pytest.mark.slow)], ids=["serial", "xdist"])
+def test_write_at_import_is_refused(suite: Suite, production: Kube32, options: tuple[str, ...]) -> None:
+    suite.write(conftest=AT_IMPORT, test_it=AT_IMPORT + TESTS)
+    suite.run("-k", "with_fixture", *options).assert_outcomes(passed=1)
+    assert production.requests("create") == []
+
+
+def test_node_id_of_a_test_without_the_fixture_is_isolated(suite: Suite, production: Kube32) -> None:
+    suite.write(test_it=TESTS)
+    result = suite.run("test_it.py::test_without_fixture")
+    result.assert_outcomes(failed=1)
+    result.stdout.fnmatch_lines(["*add the kube32 fixture*"])
+    assert production.requests("create") == []
+
+
+@pytest.mark.slow
+def test_last_failed_test_is_refused_again(suite: Suite, pytester: pytest.Pytester, production: Kube32) -> None:
+    suite.write(test_a="def test_it(kube32): ...", test_b="import app\ndef test_it(): app.write()")
+    options = [option for option in DISABLED_PLUGINS if "cacheprovider" not in option]
+    pytester.runpytest_subprocess(*options).assert_outcomes(passed=1, failed=1)
+    pytester.runpytest_subprocess(*options, "--lf").assert_outcomes(failed=1)
+    assert production.requests("create") == []
+
+
+@pytest.mark.slow
+def test_option_of_a_conftest_does_not_hide_the_tests(suite: Suite, production: Kube32) -> None:
+    suite.write(conftest=AT_IMPORT + "def pytest_addoption(parser): parser.addoption('--data')", test_it=TESTS)
+    (suite.home / "data").mkdir()
+    suite.run("-k", "with_fixture", "--data", "data").assert_outcomes(passed=1)
+    assert production.requests("create") == []
+
+
+def test_file_of_a_real_cluster_still_reaches_it(suite: Suite, production: Kube32) -> None:
+    suite.write(
+        conftest=AT_IMPORT + "import pytest\n@pytest.fixture\ndef simulated(kube32): ...",
+        test_simulated="def test_it(simulated): ...",
+        test_real="import app\ndef test_it(): app.write()  # not with kube32",
+    )
+    suite.run("test_real.py").assert_outcomes(passed=1)
+    assert len(production.requests("create")) == 2
+
+
+@pytest.mark.slow
+def test_client_follows_the_variable_to_a_cluster_in_a_test(suite: Suite, production: Kube32) -> None:
+    suite.write(test_it=OFFICIAL_CLIENT)
+    suite.run().assert_outcomes(passed=1)
+    assert production.requests("create") == []
+
+
+def test_client_follows_the_variable_to_a_cluster_and_back_in_a_script(
+    suite: Suite, pytester: pytest.Pytester, production: Kube32
+) -> None:
+    ending = """
+test_it()
+try:
+    write("after-close")
+except config.ConfigException:
+    del os.environ["KUBECONFIG"]
+with Cluster(nodes=0) as cluster:
+    assert cluster.kubeconfig
+    write("on-purpose")
+"""
+    suite.write(script=OFFICIAL_CLIENT + ending)
+    assert pytester.run(sys.executable, "script.py").ret == 0
+    assert len(production.requests("create")) == 1
+    production.get("configmap/on-purpose")

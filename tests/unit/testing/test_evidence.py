@@ -1,0 +1,237 @@
+"""Which projects and command lines begin isolation before anything is imported."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable
+from pathlib import Path
+from textwrap import dedent
+
+import pytest
+
+from kube32_sim.testing.isolation.evidence import uses_simulator
+
+Files = dict[str, str | bytes]
+Decide = Callable[..., bool]
+SIMULATED = "def test_it(kube32): ..."
+REAL = "def test_it(): ..."
+USES_CLUSTER = "def test_it(cluster): ..."
+FIXTURES = """
+import pytest
+
+@pytest.fixture
+def cluster(base): ...
+
+@pytest.fixture(name="base")
+def start_base(kube32_session): ...
+
+@pytest.fixture
+def production(): ...
+"""
+REAL_FIXTURE = "import pytest\n@pytest.fixture\ndef cluster(): ..."
+AUTOUSE = "import pytest\n@pytest.fixture(autouse=True)\ndef cluster(kube32): ..."
+HELPERS = """
+from kube32_sim import Cluster
+
+def start():
+    return Cluster()
+
+def connect(): ...
+"""
+
+
+@pytest.fixture
+def decide(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> Decide:
+    """Return a function that writes a project, and decides on it without importing any of its files."""
+    monkeypatch.setattr("_pytest.config.PytestPluginManager._set_initial_conftests", lambda *_, **__: None)
+    monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
+
+    def run(files: Files, *arguments: str, may_be_values: bool = False) -> bool:
+        for name, content in ({"pytest.ini": "[pytest]"} | files).items():
+            path = pytester.path / name
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.write_bytes(content if isinstance(content, bytes) else dedent(content).encode())
+        config = pytester.parseconfig(*arguments)
+        return uses_simulator(config, config.option.file_or_dir, may_be_values=may_be_values)
+
+    return run
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        SIMULATED,
+        "async def test_it(*, kube32_factory): ...",
+        "class TestIt:\n    def test_it(self, kube32_session): ...",
+        "import pytest\n@pytest.mark.usefixtures('tmp_path', 'kube32')\ndef test_it(): ...",
+        "import pytest\npytestmark = [pytest.mark.usefixtures('kube32_session')]",
+        "import pytest as pt\npytestmark = pt.mark.kube32(nodes=1)",
+        "from pytest import mark as m\n@m.kube32\nclass TestIt: ...",
+        "from pytest import fixture as f\n@f\ndef cluster(kube32): ...",
+        "def test_it(request): request.getfixturevalue('kube32')",
+        "from kube32_sim import Cluster as Sim\ndef test_it(): Sim()",
+        "import kube32_sim as sim\ndef test_it(): sim.Cluster()",
+        "import kube32_sim.testing\ndef test_it(): kube32_sim.Cluster()",
+        "from kube32_sim import *\ndef test_it(): Cluster()",
+        "def test_it():\n    from kube32_sim import Cluster\n    Cluster()",
+        "import pytest\nsim = pytest.importorskip('kube32_sim')\ndef test_it(): sim.Cluster()",
+        "try:\n    from kube32_sim import Cluster\nexcept ImportError: ...\nelse:\n    def test_it(): Cluster()",
+        "def test_it(kube32)\n    pass",
+        "PATTERN = '\\d'\n" + SIMULATED,
+        f"# coding: latin-1\n# \xe9\n{SIMULATED}".encode("latin-1"),
+        SIMULATED.encode("utf-8-sig"),
+        SIMULATED.encode("utf-16"),
+    ],
+)
+def test_use_in_a_test_file_is_evidence(decide: Decide, source: str | bytes) -> None:
+    assert decide({"test_it.py": source})
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        "# def test_it(kube32): ...",
+        "def test_it():\n    '''Unlike kube32 and pytest.mark.kube32, this is real.'''",
+        "def test_it():\n    kube32 = connect('kube32')\n    assert kube32.labels['kube32.io/board']",
+        "def describe(kube32): ...",
+        "def test_it(kube32=None, kube32_url=None): ...",
+        "import pytest\n@pytest.mark.parametrize('name, kube32', [(1, 2)])\ndef test_it(name, kube32): ...",
+        "import pytest\n@pytest.mark.kube32_hardware\ndef test_it(): ...",
+        "import kube32_sim\ndef test_it(): assert kube32_sim.__version__",
+        "from kube32_sim import Cluster",
+        "from cassandra import Cluster  # not kube32_sim\ndef test_it(): Cluster()",
+        "def test_it(  # kube32",
+        b"\xff\xfe\x00\x80",
+    ],
+)
+def test_mention_is_no_evidence(decide: Decide, source: str | bytes) -> None:
+    assert not decide({"test_it.py": source})
+
+
+@pytest.mark.parametrize(
+    "files",
+    [
+        {"conftest.py": FIXTURES, "a/b/test_it.py": USES_CLUSTER},
+        {"conftest.py": AUTOUSE, "test_it.py": REAL},
+        {"conftest.py": FIXTURES, "pytest.ini": "[pytest]\nusefixtures = cluster", "test_it.py": REAL},
+        {"pytest.ini": "[pytest]\nusefixtures = kube32", "test_it.py": REAL},
+        {
+            "conftest.py": FIXTURES,
+            "a/conftest.py": REAL_FIXTURE.replace("()", "(cluster)"),
+            "a/test_it.py": USES_CLUSTER,
+        },
+        {
+            "conftest.py": REAL_FIXTURE + "\n@pytest.fixture\ndef client(cluster): ...",
+            "a/conftest.py": FIXTURES,
+            "a/test_it.py": "def test_it(client): ...",
+        },
+        {"conftest.py": "from shared import *", "shared.py": FIXTURES, "test_it.py": USES_CLUSTER},
+        {"conftest.py": "pytest_plugins = [\n'a.shared',\n]", "a/shared.py": FIXTURES, "test_it.py": USES_CLUSTER},
+        {"conftest.py": HELPERS + "def pytest_configure(): start()", "test_it.py": REAL},
+        {"conftest.py": HELPERS + "start().__enter__()", "test_it.py": REAL},
+        {"conftest.py": HELPERS + REAL_FIXTURE.replace("...", "start()"), "test_it.py": USES_CLUSTER},
+        {"a/helpers.py": HELPERS, "a/test_it.py": "from . import helpers\ndef test_it(): helpers.start()"},
+        {"src/app/sim.py": HELPERS, "test_it.py": "from app.sim import (\n  start as s,\n)\ndef test_it(): s()"},
+        {"base.py": f"class Base:\n    {SIMULATED}", "test_it.py": "import base\nclass TestIt(base.Base): ..."},
+        {"shared.py": SIMULATED, "test_it.py": "from shared import *"},
+    ],
+)
+def test_use_through_another_file_is_evidence(decide: Decide, files: Files) -> None:
+    assert decide(files)
+
+
+@pytest.mark.parametrize(
+    "files",
+    [
+        {"conftest.py": FIXTURES, "test_it.py": "def test_it(production):\n    cluster = 1"},
+        {"conftest.py": FIXTURES, "a/conftest.py": REAL_FIXTURE, "a/test_it.py": USES_CLUSTER},
+        {"conftest.py": AUTOUSE, "test_it.py": f"{REAL_FIXTURE}\n{USES_CLUSTER}"},
+        {"a/conftest.py": AUTOUSE, "b/test_it.py": USES_CLUSTER},
+        {"conftest.py": HELPERS + REAL_FIXTURE.replace("...", "start()"), "test_it.py": REAL},
+        {"conftest.py": "pytest_plugins = ['kube32_sim.testing.plugin']", "test_it.py": REAL},
+        {"helpers.py": HELPERS, "test_it.py": "from helpers import *\ndef test_it(): connect()"},
+        {
+            "a/__init__.py": "from .native import *\nfrom . import b  # kube32",
+            "a/b.py": "from a import *",
+            "test_it.py": "from a import *\ndef test_it(): b.run(native)",
+        },
+    ],
+)
+def test_unused_code_in_another_file_is_no_evidence(decide: Decide, files: Files) -> None:
+    assert not decide(files)
+
+
+MIXED: Files = {"pkg/__init__.py": "1 / 0", "pkg/sim/test_a.py": SIMULATED, "pkg/real/test_b.py": REAL}
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        "",
+        "pkg",
+        "pkg/real pkg/sim",
+        "pkg/sim/test_a.py::test_other[a::b]",
+        "-k other",
+        "--lf",
+        "--deselect pkg/sim",
+        "--pyargs pkg",
+        "--pyargs pkg.sim.test_a::test_other",
+        "--pyargs pkg/sim",
+        "--pyargs -o testpaths=pkg.sim",
+        "-o testpaths=pkg/s*",
+        "-o testpaths=missing",
+        "-o norecursedirs=sim pkg/sim",
+        "-o python_files=check_*.py pkg/sim/test_a.py",
+    ],
+)
+def test_run_that_names_a_file_with_a_use_is_isolated(decide: Decide, command: str) -> None:
+    assert decide(MIXED, *command.split())
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        "pkg/real",
+        "pkg/real/test_b.py::test_it",
+        "--pyargs pkg.real",
+        "--ignore pkg/sim",
+        "--ignore=pkg/sim/test_a.py",
+        "--ignore-glob *_a.py",
+        "-o norecursedirs=sim",
+        "-o norecursedirs=pkg/sim",
+        "-o testpaths=pkg/real",
+        "-o python_files=*_b.py",
+    ],
+)
+def test_run_that_leaves_out_that_file_is_not_isolated(decide: Decide, command: str) -> None:
+    assert not decide(MIXED, *command.split())
+
+
+@pytest.mark.parametrize(
+    "files",
+    [
+        {".hidden/test_it.py": SIMULATED},
+        {"env/pyvenv.cfg": "", "env/test_it.py": SIMULATED},
+        {"conftest.py": "collect_ignore = ['sim']", "sim/test_it.py": SIMULATED},
+        {"conftest.py": "collect_ignore_glob = ['*_it.py']", "sim/test_it.py": SIMULATED},
+        {"demo.py": SIMULATED},
+    ],
+)
+def test_file_that_pytest_does_not_collect_is_no_evidence(decide: Decide, files: Files) -> None:
+    assert not decide(files)
+
+
+def test_file_that_is_ignored_only_under_a_condition_is_evidence(decide: Decide) -> None:
+    assert decide({"conftest.py": "if 0:\n    collect_ignore = ['sim']", "sim/test_it.py": SIMULATED})
+
+
+def test_value_of_an_undeclared_option_does_not_hide_the_tests(decide: Decide) -> None:
+    assert decide(MIXED | {"data/a.json": ""}, "data", may_be_values=True)
+    assert not decide(MIXED, "pkg/real", may_be_values=True)
+
+
+@pytest.mark.skipif(sys.platform == "win32", reason="creating a link needs a privilege")
+def test_cycle_of_links_is_walked_once(decide: Decide) -> None:
+    for name in "ab":
+        Path(name).symlink_to(".")
+    assert not decide({"test_it.py": REAL})
