@@ -17,6 +17,7 @@ COMMAND = re.compile(
     rf"""
     \b(kubectl|helm)\ +([-a-z{{$<%][-\w]*|$)
     | \['(kubectl|helm)',\ '[-\w]+'  # a list of words
+    | \bkube32\ (sd-)?push
     | (kube32-sim|run\.py|\{{[^}}]*prog[^}}]*\}})\ +({OWN_COMMANDS})\b
     """,
     re.VERBOSE,

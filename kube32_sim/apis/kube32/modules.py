@@ -88,7 +88,7 @@ def get_image(pod: JsonObject) -> str:
 def explain_missing_module(image: str, source: ModuleSource) -> str:
     """Return the message for an image whose source has no module."""
     if source.kind == "card":
-        reason = f"{source.name} is not on the node's card; upload it with `kube32 push FILE --node NODE`"
+        reason = f"{source.name} is not on the node's card; upload it with kube32's push command"
     elif source.kind == "inline":
         reason = f"{WASM_SHA256} names no stored module; set {WASM_BASE64}"
     elif not image.startswith("wasm://"):

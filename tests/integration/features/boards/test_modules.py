@@ -29,7 +29,7 @@ async def run_pod(cluster, api, pod):
 
 @also_strict
 @pytest.mark.parametrize(
-    ("image", "remedy"), [("wasm://embedded/ecoh", "wasm://embedded/echo?"), ("wasm://sd/app", "kube32 push")]
+    ("image", "remedy"), [("wasm://embedded/ecoh", "wasm://embedded/echo?"), ("wasm://sd/app", "push command")]
 )
 async def test_missing_module_warns_and_fails_only_in_strict_mode(cluster, api, image, remedy):
     warning, status = await run_pod(cluster, api, image_pod(image))

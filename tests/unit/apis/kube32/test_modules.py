@@ -68,7 +68,7 @@ def test_module_is_looked_up_on_the_card_then_in_the_firmware_then_by_digest(ima
 @pytest.mark.parametrize(
     ("image", "remedy"),
     [
-        ("wasm://sd/app", "kube32 push"),
+        ("wasm://sd/app", "push command"),
         ("nginx", "cannot pull from a registry"),
         ("wasm://embedded/webhok", "did you mean wasm://embedded/webhook?"),
         ("wasm://embedded/zzz", "use wasm://embedded/echo"),
