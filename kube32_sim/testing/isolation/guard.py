@@ -22,6 +22,7 @@ from subprocess import Popen
 from threading import current_thread
 from typing import Any
 
+from kube32_sim.apimachinery.mock_defenses.unmocked import IS_WINDOWS
 from kube32_sim.apimachinery.util.threads import THREAD_NAME, WAIT_FUNCTION_ADVICE
 from kube32_sim.testing import patches
 from kube32_sim.testing.environment import build_proxy_exemption
@@ -82,6 +83,7 @@ class Guard:
         self.patch(os, ["putenv"], self._put_variable)  # `os.environ` makes each change through this function.
         self.patch(Socket, ["bind"], self._bind)
         self.patch(Popen, ["__init__"], self._start_program)
+        self.patch(os, ["system"], self._run_command)
         self._guard(socket, ["getaddrinfo"], self._check_lookup)
         self._guard(Socket, ["connect", "connect_ex"], self._check_connect)
         self._guard(Socket, ["send", "sendall", "sendmsg"], self._check_send)
@@ -105,6 +107,8 @@ class Guard:
             if hasattr(owner, name) and (owner, name) not in self._patched:
                 self._patched.add((owner, name))
                 patches.decorate(owner, name, partial(_wrap, replacement=replacement))
+                if owner is os:
+                    getattr(os, name).__module__ = "os"  # Otherwise, pickle would look it up in `posix`.
 
     def _guard(self, owner: Any, names: list[str], check: Callable[..., None]) -> None:
         self.patch(owner, names, partial(self._call_after_check, check))
@@ -133,15 +137,32 @@ class Guard:
                 self.cluster_ports.add(listener.getsockname()[1])
 
     def _start_program(self, start: Callable[..., None], process: Any, args: Any, *more: Any, **named: Any) -> None:
-        """Give a program a harmless KUBECONFIG, or refuse to start it if it is told to use a user's kubeconfig."""
         __tracebackhide__ = True
-        self.has_seen_io = True
         if more:
             named |= zip(list(inspect.signature(Popen).parameters)[1:], more, strict=False)
-        if (given := named.get("env")) is None:
+        args = list(args) if isinstance(args, Iterator) else args
+        if variables := self._check_program(args, named.get("env"), os.fsdecode(named.get("cwd") or "")):
+            named["env"] = variables
+        start(process, args, **named)
+
+    def _run_command(self, system: Callable[[Any], int], command: Any) -> int:
+        """Stand in for `os.system`, which cannot give its command other variables."""
+        __tracebackhide__ = True
+        variables = self._check_program(command, None, "")
+        if variables is None:
+            return system(command)
+        code = Popen(os.fsdecode(command), shell=True, env=variables, close_fds=False).wait()
+        if IS_WINDOWS:
+            return code
+        return code << 8 if code >= 0 else -code  # A wait status has the exit code above the signal.
+
+    def _check_program(self, args: Any, given: Mapping[Any, Any] | None, directory: str) -> dict[str, str] | None:
+        """Refuse a program that is told to use a user's kubeconfig. Return its variables if they must change."""
+        __tracebackhide__ = True
+        self.has_seen_io = True
+        if given is None:
             given = environ | self._exported if "KUBECONFIG" in environ else environ
         variables = {os.fsdecode(name): os.fsdecode(value) for name, value in given.items()}
-        directory = os.fsdecode(named.get("cwd") or "")
         kubeconfigs = self._clusters.note_variables(variables, directory)
         own = str(self._get_kubeconfig())
         cluster = self._clusters.find_in_files(kubeconfigs)
@@ -153,16 +174,16 @@ class Guard:
                 f"led to {cluster}, and that could be a real cluster; to use a made-up kubeconfig, pass its path, as "
                 "with --kubeconfig, and do not put it in KUBECONFIG"
             )
-        if cluster or not kubeconfigs:
+        needs_own = bool(cluster) or not kubeconfigs
+        if needs_own:
             # Check this file too, because a command such as `aws eks update-kubeconfig` may have added a cluster.
             kubeconfigs = [own]
             exemption = build_proxy_exemption(variables) if self.has_inherited_proxy else {}
-            named["env"] = variables = variables | exemption | {"KUBECONFIG": own}
-        args = list(args) if isinstance(args, Iterator) else args
+            variables |= exemption | {"KUBECONFIG": own}
         paths = [join(directory, path) for path in _list_paths(args, variables)]
         if cluster := self._clusters.find_in_files(kubeconfigs + paths):
             self._refuse(f"a subprocess was given the kubeconfig of {cluster}")
-        start(process, args, **named)
+        return variables if needs_own else None
 
     def _check_lookup(
         self, host: Any = None, port: Any = None, family: int = 0, type: int = 0, proto: int = 0, flags: int = 0

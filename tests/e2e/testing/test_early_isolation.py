@@ -108,6 +108,33 @@ def test_file_of_a_real_cluster_still_reaches_it(suite: Suite, production: Kube3
     assert len(production.requests("create")) == 2
 
 
+SYSTEM_CALLS = """
+import os, pickle
+
+def test_argument(kube32):
+    os.system("kubectl create configmap a --kubeconfig ~/.kube/config")
+
+def test_variable(kube32, monkeypatch):
+    monkeypatch.setenv("KUBECONFIG", os.path.expanduser("~/.kube/config"))
+    assert os.system("kubectl create configmap a") == 0
+    kube32.get("configmap/a")
+
+def test_status(kube32, monkeypatch):
+    monkeypatch.delenv("KUBECONFIG")
+    assert os.waitstatus_to_exitcode(os.system("kubectl create configmap a; exit 3")) == 3
+    assert os.waitstatus_to_exitcode(os.system("kill -9 $$")) == -9
+    assert pickle.loads(pickle.dumps(os.system)) is os.system
+"""
+
+
+def test_os_system_is_guarded_like_a_subprocess(suite: Suite, production: Kube32) -> None:
+    suite.write(test_it=SYSTEM_CALLS)
+    result = suite.run()
+    result.assert_outcomes(failed=1, passed=2)
+    result.stdout.fnmatch_lines(["_* test_argument *", "*a subprocess was given the kubeconfig of*"])
+    assert production.requests("create") == []
+
+
 @pytest.mark.slow
 def test_client_follows_the_variable_to_a_cluster_in_a_test(suite: Suite, production: Kube32) -> None:
     suite.write(test_it=OFFICIAL_CLIENT)

@@ -49,7 +49,8 @@ def try_to_reach():
         reach()
 
 def use_defaults():
-    os.system("kubectl get --raw /api/v1/secrets > /dev/null 2>&1")  # Only the defaults can protect this call.
+    # Only the defaults can protect this call.
+    os.spawnlp(os.P_WAIT, "sh", "sh", "-c", "kubectl get --raw /api/v1/secrets > /dev/null 2>&1")
 """
 
 
