@@ -151,14 +151,10 @@ async def copy_state(
 
 
 def _skip_revisions_of_earlier_clusters(store: Store, clock: Clock) -> None:
-    """Make a new in-memory cluster answer 410 to a client that resumes its watch of an earlier one.
-
-    The revisions continue from the Unix time in microseconds. No cluster writes once a microsecond, so an earlier one
-    has stayed below that. JavaScript and jq hold such a number exactly until it reaches 2**53, in the year 2255.
-    """
+    """Make a new in-memory cluster answer 410 to a client that resumes its watch of an earlier one."""
     assert isinstance(store, MemoryStore)
     if clock.mode != VirtualClock.mode:  # A virtual clock promises the same revisions in every run.
-        store.jump_to_revision(int(RealClock().now() * 1_000_000))
+        store.skip_revisions_of_earlier_clusters(RealClock().now())
 
 
 def _build_id_generator(options: ServeOptions, store: Store) -> IdGenerator:
@@ -166,9 +162,8 @@ def _build_id_generator(options: ServeOptions, store: Store) -> IdGenerator:
     # The revision keeps a restarted cluster from generating the same names and UIDs again. The part of it that
     # depends on the date is left out, so that a seed gives the same ones in every run.
     assert isinstance(store, MemoryStore)
-    skipped = sum(len(revisions) + 1 for revisions in store.foreign_revisions)
     revision = get_last_revision(store)
-    return IdGenerator(seed, revision and revision - skipped)
+    return IdGenerator(seed, revision and store.foreign_revisions.subtract_from(revision))
 
 
 def get_last_revision(store: Store) -> int:

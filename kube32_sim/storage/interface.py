@@ -149,6 +149,9 @@ class Store(Protocol):
         Compaction itself happens only at a write, and does not count skipped writes.
         """
 
+    def is_foreign(self, revision: int) -> bool:
+        """Return whether `revision` belongs to an earlier in-memory cluster. It counts as compacted, even if higher."""
+
     def get_oldest_revision(self) -> int:
         """Return the oldest revision after which the history still has the events of all types."""
 

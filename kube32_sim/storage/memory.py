@@ -25,6 +25,7 @@ from kube32_sim.apimachinery.meta import build_field_reader
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.storage.compression import COMPRESSION_THRESHOLDS, CompressedObject, Compressor
+from kube32_sim.storage.foreign_revisions import ForeignRevisions
 from kube32_sim.storage.interface import (
     CompactedError,
     KeyExistsError,
@@ -160,7 +161,7 @@ class MemoryStore:
         decode_cache: DecodeCache | None = None,
     ) -> None:
         self.revision = self.last_revision = 1  # last_revision also counts rolled-back writes
-        self.foreign_revisions: tuple[range, ...] = ()  # see `jump_to_revision`
+        self.foreign_revisions = ForeignRevisions()
         self._clock = clock
         self._limits: tuple[float, float, float] = (history_events, history_bytes, history_seconds)
         self._buckets = BucketMap(table)
@@ -176,11 +177,12 @@ class MemoryStore:
         self._bulk: _BulkWrite | None = None
         self._recovered_at = -inf
 
-    def jump_to_revision(self, revision: int) -> None:
-        """Continue from a later revision. Those in between belong to other clusters, and so count as expired."""
-        if revision > self.last_revision:
-            self.foreign_revisions += (range(self.last_revision + 1, revision),)
-            self.revision = self.last_revision = revision
+    def skip_revisions_of_earlier_clusters(self, unix_time: float) -> None:
+        self.revision, self.foreign_revisions = self.foreign_revisions.skip(self.last_revision, unix_time)
+        self.last_revision = self.revision
+
+    def is_foreign(self, revision: int) -> bool:
+        return self.foreign_revisions.contains(revision, current=self.revision)
 
     @property
     def durable_revision(self) -> int:
@@ -375,11 +377,10 @@ class MemoryStore:
         return [later for _, writes in noted if (later := writes.select_after(written_at)).number]
 
     def check_history(self, revision: int, group_resource: GroupResource | None) -> None:
+        if self.is_foreign(revision):
+            raise CompactedError(revision, self.revision)
         if revision >= self.revision:
             return
-        for foreign in self.foreign_revisions:
-            if revision in foreign:
-                raise CompactedError(revision, foreign.stop)
         if group_resource is None and revision < self.get_oldest_revision():
             raise CompactedError(revision, self.get_oldest_revision())
         skipped = self.list_skipped_writes(revision)

@@ -248,7 +248,9 @@ class ResourceHandler:
         response_format = self._select_format(context, is_list=False)
         version = opts.resource_version
         initial = opts.send_initial_events
-        await self._registry.wait_for_revision(version)
+        resumes_earlier_cluster = version and not initial and self._registry.store.is_foreign(version)
+        if not resumes_earlier_cluster:  # That gets a 410 below, even if its revision is ahead of ours.
+            await self._registry.wait_for_revision(version)
         context.stale_reason = await self._registry.ensure_fresh(resource_type) or context.stale_reason
         if initial is not None:
             since, send_initial = (None, True) if initial else (version or None, False)

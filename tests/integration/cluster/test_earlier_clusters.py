@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from kube32_sim import Cluster
+from kube32_sim.storage.foreign_revisions import ForeignRevisions
 from tests.support.http import Http
 
 CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"
@@ -51,9 +52,30 @@ def test_copy_continues_a_watch_of_its_template() -> None:
             assert get_first_event(copy, version)["type"] == "ADDED"
 
 
-def test_resource_version_is_exact_as_a_double() -> None:
-    with Cluster(nodes=0, start_time="9000-01-01T00:00:00Z") as cluster:
-        assert int(write(cluster)["resourceVersion"]) < 2**53
+def start_revisions_at(monkeypatch: pytest.MonkeyPatch, unix_time: float) -> None:
+    skip = ForeignRevisions.skip
+    times = iter([unix_time, unix_time + 2])
+    monkeypatch.setattr(ForeignRevisions, "skip", lambda self, current, _: skip(self, current, next(times)))
+
+
+def test_watch_expires_although_the_revisions_have_wrapped_around(monkeypatch: pytest.MonkeyPatch) -> None:
+    start_revisions_at(monkeypatch, 799)
+    with Cluster(nodes=0) as first:
+        version = write(first)["resourceVersion"]
+    with Cluster(nodes=0) as second:
+        assert int(write(second)["resourceVersion"]) < int(version)
+        assert get_first_event(second, version)["object"]["code"] == 410
+
+
+@pytest.mark.parametrize("unix_time", [800, 799.99999], ids=["lowest", "highest"])
+def test_unreached_version_gets_504(monkeypatch: pytest.MonkeyPatch, unix_time: float) -> None:
+    start_revisions_at(monkeypatch, unix_time)
+    with Cluster(nodes=0) as cluster, closing(Http(cluster.url)) as http:
+        current = int(write(cluster)["resourceVersion"])
+        for version in (current + 1000, 99999999):
+            for watch in ("false", "true"):
+                code, _ = http.request("GET", f"{CONFIG_MAPS}?watch={watch}&resourceVersion={version}")
+                assert code == 504
 
 
 def test_virtual_clock_repeats_its_resource_versions() -> None:

@@ -181,7 +181,7 @@ async def test_scale_checks_unknown_fields_and_resource_version(bare: Engine, wi
         response = await wire(method, path, body, Content_Type=media)
         assert (response.status, response.header("warning")) == (200, '299 - "unknown field \\"odd\\""'), method
     assert (await wire("GET", f"{path}?resourceVersion=x")).status == 400
-    assert (await wire("GET", f"{path}?resourceVersion={2**62}")).status == 504
+    assert (await wire("GET", f"{path}?resourceVersion=999999999")).status == 504
 
 
 async def test_virtual_resource_follows_the_conventions_of_stored_ones(wire: RawConnection) -> None:

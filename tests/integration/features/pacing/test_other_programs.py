@@ -7,6 +7,7 @@ A kubelet that must fail has a short one.
 from __future__ import annotations
 
 import asyncio
+import json
 import re
 import threading
 from collections.abc import AsyncIterator, Callable, Iterator
@@ -159,7 +160,11 @@ async def describe_after_failure(profile: str, clock: str) -> list[JsonObject]:
         await cluster.client.create(PODS, "default", pod("p", spec={"nodeName": "desk"}))
         await cluster.settle()
         await cluster.advance("10m")
-        return [item for resource in (NODES, PODS, EVENTS) for item in (await cluster.client.list(resource)).items]
+        items = [item for resource in (NODES, PODS, EVENTS) for item in (await cluster.client.list(resource)).items]
+    # Only the virtual clock starts at the same resourceVersion in every run, so count them from the oldest one.
+    oldest = min(int(item["metadata"]["resourceVersion"]) for item in items)
+    version = re.compile(r'(?<="resourceVersion": ")\d+')
+    return list(json.loads(version.sub(lambda match: str(int(match[0]) - oldest), json.dumps(items))))
 
 
 @pytest.mark.parametrize("profile", PROFILES)
