@@ -208,9 +208,11 @@ def _relabel(objects: Objects, workload: JsonObject, pods: Iterable[JsonObject],
     elif not upstream:
         pod_hash = compute_pod_template_hash(workload) if label == HASH_LABEL else compute_revision_hash(workload)
     for pod in pods:
-        if has_hash(get_labels(pod), label, pod_hash):
+        is_hashed = has_hash(get_labels(pod), label, pod_hash)
+        if is_hashed and not upstream:
             continue
-        if _is_current(objects, workload, pod):
+        # kube32's form of a hash has another length, and upstream's controllers accept only their own.
+        if is_hashed or _is_current(objects, workload, pod):
             _set_label(pod, label, pod_hash)
         elif label not in get_labels(pod):
             _set_label(pod, label, OUTDATED)

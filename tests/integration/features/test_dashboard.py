@@ -1,0 +1,39 @@
+"""Test the summaries that the server adds to objects for the dashboard."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import closing
+
+import pytest
+
+from kube32_sim import Cluster
+from tests.support.http import Http
+from tests.support.objects import pod
+
+PODS = "/api/v1/namespaces/default/pods"
+
+
+@pytest.fixture(scope="module")
+def api() -> Iterator[Http]:
+    with Cluster(clock="virtual", nodes=1) as cluster, closing(Http(cluster.url)) as http:
+        http.post(PODS, pod("lamp", requests={"memory": "40Ki", "esp.io/gpio": "2"}))
+        cluster.advance("10s")
+        yield http
+
+
+def test_pod_summary_has_the_columns_of_kubectl_and_the_requests(api: Http) -> None:
+    summary = api.get(f"{PODS}/lamp?simSummary=true")["summary"]
+    assert summary["columns"]["Status"] == "Running"
+    assert summary["boardRequests"] == {"memory": 40960, "esp32.io/gpio": 2}
+
+
+def test_lists_and_watches_have_summaries(api: Http) -> None:
+    assert api.get("/api/v1/nodes?simSummary=true")["items"][0]["summary"]["isBoard"]
+    event = api.get(f"{PODS}?simSummary=true&watch=true&timeoutSeconds=1")
+    assert event["object"]["summary"]["columns"]["Ready"] == "1/1"
+
+
+def test_other_clients_get_no_summary(api: Http) -> None:
+    api.get(f"{PODS}?simSummary=true")
+    assert "summary" not in api.get(PODS)["items"][0]
