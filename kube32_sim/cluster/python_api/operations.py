@@ -39,7 +39,7 @@ from kube32_sim.apiserver.registry import logs
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import CONTAINER_BEHAVIORS, PATCHES, PODS
 from kube32_sim.client.manifests import Manifests, load_objects
-from kube32_sim.client.models import Model, convert_models, is_model
+from kube32_sim.client.models import Model, check_finite_numbers, convert_models, is_model
 from kube32_sim.client.references import (
     DEFAULT_NAMESPACE,
     Reference,
@@ -207,6 +207,7 @@ class ClusterOperations:
         manifests = tuple(load_objects(obj, self.engine.registry.table))
         if len(manifests) != 1:
             raise UsageValueError(f"create() takes one object, not {len(manifests)}; call it for each, or use apply()")
+        check_finite_numbers(manifests[0], manifests[0]["kind"])
         body = orjson.dumps(manifests[0])
         manifest = orjson.loads(body)  # The in-process client takes only JSON values, and no dates or enums.
         resource_type = self._resolve_resource_type(manifest)
@@ -246,6 +247,8 @@ class ClusterOperations:
         with pause_gc():  # With large CRDs, collections would take a fifth of the time and free nothing.
             # Read everything first, so that a syntax error applies nothing.
             objects = tuple(load_objects(manifests, self.engine.registry.table))
+            for obj in objects:
+                check_finite_numbers(obj, f"{obj['kind']} {get_nested(obj, 'metadata.name')}")
             return [await self._apply(obj, namespace) for obj in objects]
 
     async def _apply(self, obj: JsonObject, namespace: str) -> JsonObject:
@@ -320,6 +323,7 @@ class ClusterOperations:
         body = convert_models(patch)
         if not isinstance(body, dict):
             raise UsageTypeError(f"patch must be a mapping (a JSON merge patch), not {type(patch).__name__}")
+        check_finite_numbers(body, reference)
         target = self._parse_reference(reference, namespace)
         patchable = [item.name for item in target.resource_type.subresources if "patch" in item.verbs]
         if subresource and subresource not in patchable:
