@@ -6,6 +6,7 @@ import json
 import re
 import traceback
 from collections.abc import Callable, Coroutine, Iterator, Mapping
+from functools import partial
 from typing import Any, Protocol
 
 from kube32_sim.apimachinery.meta import find_condition, get_conditions, get_nested
@@ -14,7 +15,9 @@ from kube32_sim.apimachinery.util.usage_errors import UsageTypeError, UsageValue
 from kube32_sim.apis.apiextensions.jsonpath import JSONPath, JSONPathError
 from kube32_sim.apis.sim.annotations import get_preemption
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, STATEFUL_SETS
+from kube32_sim.cluster.python_api import single_object
 from kube32_sim.cluster.python_api.outcomes import may_be_recreated
+from kube32_sim.cluster.python_api.single_object import NotAListError, call_with_single_object
 
 ROLLOUT_RESOURCES = (DEPLOYMENTS, DAEMONSETS, STATEFUL_SETS)
 _PHASES = ("Pending", "Running", "Succeeded", "Failed", "Bound")
@@ -194,7 +197,10 @@ class _JsonPathCondition:
         self._value = value
 
     def is_met(self, obj: JsonObject | None) -> bool:
-        values = self._path.find(obj) if obj is not None else []
+        try:
+            values = self._path.find(obj) if obj is not None else []
+        except JSONPathError as error:
+            raise UsageValueError(f"{self.text!r}: {error}") from None
         if len(values) > 1 or (values and self._value is not None and isinstance(values[0], dict | list)):
             problem = "more than one value" if len(values) > 1 else "an object or a list"
             raise UsageValueError(f"{self._path.text} matches {problem}; select a single value, or pass a function")
@@ -210,17 +216,19 @@ class _PredicateCondition:
     If the predicate raises one of the `_UNSET_FIELD_ERRORS`, the condition is not met.
     """
 
-    def __init__(self, predicate: Callable[[JsonObject], object]) -> None:
-        self._predicate = predicate
+    def __init__(self, predicate: Callable[[JsonObject], object], *, is_for_type: bool) -> None:
+        self._predicate = partial(call_with_single_object, predicate) if is_for_type else predicate
         self.text = getattr(predicate, "__name__", repr(predicate))
 
     def is_met(self, obj: JsonObject | None) -> bool:
         try:
             result = obj is not None and self._predicate(obj)
+        except NotAListError:
+            raise
         except _UNSET_FIELD_ERRORS:
             return False
         except AttributeError as error:
-            if error.obj is obj:
+            if isinstance(error.obj, dict) and error.obj == obj:
                 error.args = (f'{error}; the function gets a dict, so write obj["status"]["phase"]',)
             raise
         # These objects are always true, so the wait would end without having checked anything.
@@ -236,7 +244,8 @@ class _PredicateCondition:
         try:
             result = self._predicate(obj)
         except _UNSET_FIELD_ERRORS as error:
-            frame = traceback.extract_tb(error.__traceback__)[-1]
+            frames = traceback.extract_tb(error.__traceback__)
+            frame = [each for each in frames if each.filename != single_object.__file__][-1]
             problem = f"{type(error).__name__}: {error}" if error.args else type(error).__name__
             return f"{problem}; {description}\n  raised at: {frame.filename}:{frame.lineno}"
         return f"the function returned None; {description}" if result is None else description
@@ -259,10 +268,13 @@ SYNTAX_HINT = (
 )
 
 
-def parse_condition(condition: str | Callable[[JsonObject], object]) -> WaitCondition:
-    """Parse a `kubectl wait --for` expression or wrap a predicate. Raise ValueError if it is invalid."""
+def parse_condition(condition: str | Callable[[JsonObject], object], *, is_for_type: bool = False) -> WaitCondition:
+    """Parse a `kubectl wait --for` expression or wrap a predicate. Raise ValueError if it is invalid.
+
+    `is_for_type` says that the wait is for all objects of a type, so that a predicate might expect a list.
+    """
     if callable(condition):
-        return _PredicateCondition(condition)
+        return _PredicateCondition(condition, is_for_type=is_for_type)
     if not isinstance(condition, str):
         raise UsageTypeError(f"invalid wait condition {condition!r}: must be a function, or {SYNTAX_HINT}")
     kind, _, rest = condition.partition("=")

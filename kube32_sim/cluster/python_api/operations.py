@@ -774,7 +774,7 @@ class ClusterOperations:
         - A function receives the object, and returns true to end the wait. It may read fields that are not set yet,
           because a LookupError, TypeError or StopIteration counts as false. Any other exception is raised here.
 
-        A function gets one object at a time, so `lambda pods: len(pods) >= 3` counts the keys of one pod, and is true.
+        A function gets one object at a time, so `lambda pods: len(pods) >= 3` raises a TypeError.
         To wait for three pods, use `wait_for("deployment/web", lambda web: web["status"]["readyReplicas"] >= 3)`.
 
         A function runs in the cluster's own thread, so it may only read its argument. It cannot call this handle, a

@@ -176,7 +176,7 @@ class ConditionWaiter:
         self._engine = engine
         self._is_upstream = engine.options.profile_choice.is_upstream
         self._target = target
-        self._condition = parse_condition(condition)
+        self._condition = parse_condition(condition, is_for_type=not target.name)
         self._client = engine.client
         self._keyword = self._condition.text if isinstance(condition, str) else ""  # A function may have any name.
         # An object that lacks the labels must not count as deleted, so its name alone decides.

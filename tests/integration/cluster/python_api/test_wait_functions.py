@@ -3,12 +3,17 @@
 from __future__ import annotations
 
 import asyncio
+import copy
+import json
+import pprint
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any
 from unittest import mock
 
+import orjson
 import pytest
+import yaml
 
 from kube32_sim import Cluster
 from kube32_sim.testing import Kube32
@@ -87,3 +92,54 @@ def test_documented_function_waits_for_a_number_of_pods(kube32: Kube32) -> None:
 
 def test_function_that_finds_its_item_at_once_ends_the_wait(kube32: Kube32) -> None:
     assert len(kube32.wait_for("nodes", is_ready)) == 2
+
+
+LIST_IDIOMS: dict[str, Callable[[Any], object]] = {
+    "len": lambda pods: len(pods) >= 3,
+    "len and a field": lambda pods: len(pods) >= 3 and pods["status"],
+    "len of list": lambda pods: len(list(pods)) >= 3,
+    "len of items": lambda pods: len(pods.items()) >= 3,
+    "sum": lambda pods: sum(1 for _ in pods) >= 3,
+    "all": lambda pods: all(pod["status"]["phase"] == "Running" for pod in pods),
+    "get in a loop": lambda pods: all(pod.get("status") for pod in pods),
+    "attribute in a loop": lambda pods: all(pod.status for pod in pods),
+    "index": lambda pods: pods[0]["status"],
+    "items": lambda pods: len(pods["items"]) >= 3,
+    "no items": lambda pods: not pods.get("items"),
+}
+
+
+@pytest.mark.parametrize("function", LIST_IDIOMS.values(), ids=LIST_IDIOMS)
+def test_function_that_expects_a_list_fails_at_once(kube32: Kube32, function: Callable[[Any], object]) -> None:
+    kube32.create(named_pod("p"))
+    with pytest.raises(TypeError, match=r"one object at a time.*readyReplicas"):
+        kube32.wait_for("pods", function)
+
+
+def has_name(obj: Any) -> bool:
+    match obj:
+        case {"metadata": {"name": "p"}}:
+            return True
+    return False
+
+
+OBJECT_IDIOMS: dict[str, Callable[[Any], object]] = {
+    "truth": lambda pod: pod and isinstance(pod, dict),
+    "len of a field": lambda pod: len(pod["spec"]["containers"]) == 1,
+    "json": lambda pod: json.loads(json.dumps(pod)) == json.loads(json.dumps(pod, indent=1, sort_keys=True)) == pod,
+    "sorted": lambda pod: sorted(pod)[0] == "apiVersion",
+    "keys": lambda pod: pod.keys() >= {"spec"} and "spec" in list(pod),
+    "copies": lambda pod: len(copy.deepcopy(pod)) == len(dict(pod)) == len({**pod}) == 5,
+    "pprint": lambda pod: "'spec'" in pprint.pformat(pod),
+    "prefix of a key": lambda pod: any(key.startswith("stat") for key in pod),
+    "yaml": lambda pod: "name: p" in yaml.safe_dump(pod),
+    "orjson": lambda pod: b'"spec"' in orjson.dumps(pod),
+    "match": has_name,
+}
+
+
+@pytest.mark.parametrize("function", OBJECT_IDIOMS.values(), ids=OBJECT_IDIOMS)
+def test_function_for_a_type_can_use_its_object_as_a_dict(kube32: Kube32, function: Callable[[Any], object]) -> None:
+    kube32.create(named_pod("p"))
+    (pod,) = kube32.wait_for("pods", function, timeout="1s")
+    assert type(pod) is dict
