@@ -68,7 +68,7 @@ def test_runtime_class_that_the_export_lacks_is_named(cluster, preview, tmp_path
     (tmp_path / "nodes.yaml").write_text(yaml.safe_dump_all(nodes))
     err = preview(json.dumps(app), "--nodes", str(tmp_path / "nodes.yaml")).stderr
     assert 'RuntimeClass "sandbox" was not found' in err
-    assert "snapshot save" in err
+    assert "a snapshot of the cluster has all kinds" in err
 
 
 def test_explain_suggests_nothing_that_a_daemon_set_would_undo(cluster, preview):

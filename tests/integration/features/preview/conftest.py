@@ -14,8 +14,8 @@ def preview_files(tmp_path, run_cli):
 
     def run(existing, manifests, *options, output="json"):
         state = write_export(tmp_path / "state.json", existing)
-        app = write_export(tmp_path / "app.json", manifests)
-        return run_cli("preview", "--nodes", state, "-f", app, "-o", output, *options)
+        files = ["-f", write_export(tmp_path / "app.json", manifests)] if manifests else []
+        return run_cli("preview", "--nodes", state, *files, "-o", output, *options)
 
     return run
 

@@ -188,7 +188,7 @@ def test_wide_and_combining_characters_stay_aligned() -> None:
         "温度   n1     81",
         "e\u0301te\u0301    n2     81",
         "abcd   n3     81",
-        "❤\ufe0f      n4     81",
+        "❤\ufe0f     n4     81",  # The selector makes it an emoji, which takes two columns.
     ]
 
 
