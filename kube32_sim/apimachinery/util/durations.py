@@ -26,6 +26,7 @@ MAX_GO_NANOSECONDS = 2**63 - 1  # about 292 years
 _PART = re.compile(r"([0-9]*+)\.?([0-9]*+)([^.0-9]*+)")
 _SECONDS = re.compile(r"[0-9]+(?:\.[0-9]*)?|\.[0-9]+")
 _DAYS = re.compile(r"([0-9]{1,6})d")
+_MAX_SECONDS = sys.float_info.max / 10**9
 _MAX_FRACTION_DIGITS = 19  # Go ignores the rest too.
 
 
@@ -55,6 +56,8 @@ def parse_duration(text: str) -> float:
     """Parse a Go duration or a plain number into seconds. Raise ValueError if it is invalid or has a sign."""
     if days := _DAYS.fullmatch(text):
         raise UsageValueError(f"invalid duration {text!r}: the largest unit is the hour, so use {int(days[1]) * 24}h")
+    if _SECONDS.fullmatch(text) and float(text) > _MAX_SECONDS:
+        raise UsageValueError(f"invalid duration {text!r}: the value is too large")
     if not text.startswith(("-", "+")):
         with suppress(ValueError):
             # A simulated clock can advance by more than Go's maximum.
