@@ -95,7 +95,7 @@ def test_commands_select_show_and_clear_node_faults(fleet, faults):
         ("node esp32-node-01 stopped:soon", 2, "from 1s to 720h, as in stopped:2m"),
         ("node esp32-node-01 absent stopped", 1, "kube32-sim: node not found: absent; nothing was changed\n"),
         ("node esp32-node-01 disk-pressure", 1, "cannot inject disk-pressure into node esp32-node-01: it is a board"),
-        ("board esp32-node-01 broken", 2, '"broken" for FAULT: must be one of none, partitioned, partitioned:'),
+        ("node esp32-node-01 broken", 2, '"broken" for FAULT: must be one of none, partitioned, partitioned:'),
     ],
 )
 def test_invalid_command_changes_nothing(fleet, faults, arguments, exit_code, message):

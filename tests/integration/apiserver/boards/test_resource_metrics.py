@@ -51,8 +51,12 @@ async def test_only_the_newest_32_pod_samples_are_stored(send):
     assert await list_names(send, "pods") == names[8:]
 
 
-async def test_samples_of_unregistered_nodes_are_accepted_up_to_a_limit(send, monkeypatch):
+@pytest.fixture
+def room_for_two_nodes(monkeypatch):
     monkeypatch.setitem(MAX_SAMPLES, ("", "nodes"), 2)
+
+
+async def test_samples_of_unregistered_nodes_are_accepted_up_to_a_limit(room_for_two_nodes, send):
     for name in "abc":
         assert (await send("POST", f"{METRICS}/nodes/{name}", {"node": name})).status == 200
     assert await list_names(send, "nodes") == ["b", "c"]

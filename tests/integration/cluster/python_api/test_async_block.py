@@ -101,7 +101,7 @@ async def test_cancelled_start_frees_the_port_and_the_store(
 ) -> None:
     startup, ports = Gate(), []
 
-    async def hang(engine: Engine) -> None:
+    async def hang(engine: Engine, *_) -> None:
         ports.append(engine.port)
         await startup.pass_through()
 

@@ -73,8 +73,12 @@ def test_other_errors_are_not_logged(desk, caplog) -> None:
     assert caplog.messages == []
 
 
-def test_oldest_refusal_is_forgotten(desk, monkeypatch) -> None:
+@pytest.fixture
+def room_for_one_object(monkeypatch) -> None:
     monkeypatch.setattr(report_problems, "MAX_OBJECTS", 1)
+
+
+def test_oldest_refusal_is_forgotten(room_for_one_object, desk) -> None:
     patch(desk, f"{POD}/status", b"{")
     patch(desk, f"{NODE}/status", b"{")
     assert "refused" not in str(explain(desk, "Pod", "meter"))

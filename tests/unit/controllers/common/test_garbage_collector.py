@@ -242,9 +242,13 @@ async def test_computed_dependent_does_not_hold_up_a_deletion(harness, finalizer
     assert [action.name for action in harness.reconcile("uid-o")] == ["o"]
 
 
-@pytest.mark.parametrize(("finalizer", "written"), [("orphan", ["d"]), ("foregroundDeletion", ["d", "o"])])
-async def test_dependent_whose_kind_is_forgotten_is_skipped(harness, monkeypatch, finalizer, written):
+@pytest.fixture
+def forgetful_table(monkeypatch):
     monkeypatch.setattr(resources, "MAX_REMOVED_TYPES", 0)
+
+
+@pytest.mark.parametrize(("finalizer", "written"), [("orphan", ["d"]), ("foregroundDeletion", ["d", "o"])])
+async def test_dependent_whose_kind_is_forgotten_is_skipped(forgetful_table, harness, finalizer, written):
     harness.table.add(WIDGET_TYPE)
     await harness.add("o", finalizers=[finalizer], **DELETING)
     await harness.add("widget", owner("o", block=True), group_resource=WIDGETS)
