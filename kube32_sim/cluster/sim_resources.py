@@ -105,15 +105,19 @@ class SimResources:
 
     async def _explain(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
         # A late import saves about 10 ms for clusters that are not asked for explanations.
+        from kube32_sim.features.why.explainer import Explainer
         from kube32_sim.features.why.resource import ExplanationResource
 
-        explanations = ExplanationResource(
+        commands = self.callbacks.address.build_commands(request.http_request)
+        explainer = Explainer(
             registry=self.api.registry,
             journal=self.state.journal,
             scheduler=self.api.scheduler,
             runtime=self.simulation.runtime,
             forecast=self.callbacks.create_forecast(),
-            commands=self.callbacks.address.build_commands(request.http_request),
+            commands=commands,
             options=self.options,
         )
-        return await explanations.explain(request, obj)
+        return await ExplanationResource(self.api.registry, self.state.journal, explainer, commands).explain(
+            request, obj
+        )

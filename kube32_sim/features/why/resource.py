@@ -1,179 +1,36 @@
-"""Serve `explanations` from the journal, falling back to stored objects and events."""
+"""Serve the `explanations` resource."""
 
 from __future__ import annotations
 
-import difflib
-from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import replace
-from itertools import islice
-from math import floor, inf
-from typing import Any
-
-from kube32_controllers.common.scheduler import Scheduler
-from kube32_controllers.common.util.unbinding import is_daemon_pod
-
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes
-from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, format_rfc3339_micro, parse_optional_time
-from kube32_sim.apimachinery.group_resources import DEVICES, ENDPOINT_SLICES, EVENTS, NODES, PODS
-from kube32_sim.apimachinery.meta import get_controller_of, get_namespaced_name, get_nested
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, format_rfc3339_micro
+from kube32_sim.apimachinery.group_resources import ENDPOINT_SLICES
 from kube32_sim.apimachinery.output.commands import Commands
-from kube32_sim.apimachinery.output.terminal import MAX_COMPARED_NAMES, pluralize
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.users import User
-from kube32_sim.apimachinery.util.causes import ObjectRef, build_cause_ref
-from kube32_sim.apis import kube32
-from kube32_sim.apis.core.node_state import has_simulated_kubelet
-from kube32_sim.apis.core.pod.state import SCHEDULER_NAMES, is_ready, is_terminating
-from kube32_sim.apis.kube32.devices import get_device_name
+from kube32_sim.apimachinery.util.causes import ObjectRef
 from kube32_sim.apis.sim import API_VERSION, GROUP
 from kube32_sim.apis.sim.explanations import FIELDS_WITH_COMMANDS
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.virtual_resources import authorize_read
-from kube32_sim.features.boards.hints import describe_memory_needs
-from kube32_sim.features.why import claims, objects, services, workloads
-from kube32_sim.features.why.causal_chain import EVENT, OBJECT, CausalLink, build_causal_chain, collapse_history
-from kube32_sim.features.why.diagnosis import (
-    PodDiagnoser,
-    Problem,
-    describe_finalizer_wait,
-    describe_unmatched_selector,
-    get_pinned_node,
-    reports_first_container_ready,
-)
-from kube32_sim.features.why.hints import PodAdvisor
-from kube32_sim.features.why.journal import CREATED, Journal
-from kube32_sim.features.why.journal_index import RESOURCE_BY_KIND, JournalIndex
-from kube32_sim.features.why.priority import describe_priority
-from kube32_sim.features.why.reported_status import describe_node_mistakes
-from kube32_sim.features.why.shortages import describe_shortages
-from kube32_sim.features.why.unknown_nodes import describe_missing_ready_report, describe_unreachable_pods
-from kube32_sim.features.why.upcoming import Forecast
-from kube32_sim.kubelet.runtime.explain import explain_containers
-from kube32_sim.kubelet.runtime.manager import ContainerRuntime
-from kube32_sim.options import ServeOptions, get_firmware
-from kube32_sim.storage.objects import StoredObject
-
-RELEVANT_REASONS = frozenset(
-    ("Scheduled", "FailedScheduling", "Evicted", "NodeNotReady", "Preempted", "Killing", "Terminated")
-)
-"""Event reasons that explain a pod's placement or deletion."""
-INITIAL_REASONS = ("Created", "Scheduled", "Bound")
-
-
-def derive_links_from_pod(pod: JsonObject, scheduled: bool) -> Iterator[CausalLink]:
-    """Yield the causal links that can be inferred from a pod's metadata and conditions.
-
-    Pass `scheduled=True` to omit the link for the pod's binding, if another source already provides it.
-    """
-    metadata = pod["metadata"]
-    pod_ref = build_cause_ref("Pod", pod)
-    created = parse_optional_time(metadata.get("creationTimestamp"))
-    manager = _get_first_manager(metadata)
-    creator = f" by {manager}" if manager else ""
-    owner = get_controller_of(pod)
-    owned_by = f" for {owner['kind']} {owner['name']}, which owns it" if owner else ""
-    message = f"created{creator}{owned_by}"
-    yield CausalLink(created or 0.0, manager or "unknown", "Created", message, pod_ref, manager=manager, source=OBJECT)
-    node = pod.get("spec", {}).get("nodeName", "")
-    for condition in pod.get("status", {}).get("conditions") or ():
-        at = parse_optional_time(condition.get("lastTransitionTime")) or created or 0.0
-        kind = condition.get("type")
-        status = condition.get("status")
-        if kind == "PodScheduled" and node and not scheduled:
-            yield CausalLink(at, "unknown", "Bound", f"bound to {node}", pod_ref, node=node, source=OBJECT)
-        elif kind == "PodScheduled" and status == "False" and condition.get("message"):
-            yield CausalLink(
-                at, "unknown", "FailedScheduling", f"unschedulable: {condition['message']}", pod_ref, source=OBJECT
-            )
-        elif kind == "DisruptionTarget" and status == "True":
-            reason = condition.get("reason") or "DisruptionTarget"
-            message = condition.get("message") or ""
-            yield CausalLink(at, "unknown", reason, message or "marked as a disruption target", pod_ref, source=OBJECT)
-    deleted = parse_optional_time(metadata.get("deletionTimestamp"))
-    if deleted is not None:
-        since = deleted - (metadata.get("deletionGracePeriodSeconds") or 0)
-        yield CausalLink(since, "unknown", "Deleted", "deletion was requested", pod_ref, source=OBJECT)
-
-
-def _get_first_manager(metadata: JsonObject) -> str:
-    entries = [entry for entry in metadata.get("managedFields") or () if not entry.get("subresource")]
-    entries.sort(key=lambda entry: entry.get("time") or "")
-    return str(entries[0].get("manager", "")) if entries else ""
-
-
-def derive_links_from_events(events: Iterable[JsonObject], pod_ref: ObjectRef) -> Iterator[CausalLink]:
-    """Derive links from the Events of the pod `pod_ref`."""
-    for event in events:
-        if event.get("reason") not in RELEVANT_REASONS:
-            continue
-        times = [event.get("firstTimestamp"), event.get("eventTime"), event["metadata"].get("creationTimestamp")]
-        at = next((at for at in map(parse_optional_time, times) if at is not None), 0.0)
-        actor = event.get("reportingComponent") or (event.get("source") or {}).get("component") or "unknown"
-        message = str(event.get("message", ""))
-        node = ""
-        if event["reason"] == "Scheduled":
-            node = message.rpartition(" to ")[2]
-        yield CausalLink(at, actor, event["reason"], message.removesuffix("."), pod_ref, node=node, source=EVENT)
-
-
-def merge_chains(inferred: Sequence[CausalLink], recorded: Sequence[CausalLink]) -> list[CausalLink]:
-    """Return the recorded links, preceded by the inferred links that are older than all of them.
-
-    Inferred times have a precision of one second. Of the inferred links in the same second as the first recorded link,
-    only the pod's creation and binding are included.
-    """
-    first = min((link.at for link in recorded), default=inf)
-    first_second = floor(first) if recorded else inf
-    older = (
-        link for link in inferred if link.at < first_second or (link.at <= first and link.reason in INITIAL_REASONS)
-    )
-    before = sorted(older, key=lambda link: link.at)
-    offset = len(before)
-    after = [replace(link, cause_indexes=tuple(index + offset for index in link.cause_indexes)) for link in recorded]
-    return [*before, *after]
-
+from kube32_sim.features.why import objects
+from kube32_sim.features.why.explainer import Explainer
+from kube32_sim.features.why.journal import Journal
+from kube32_sim.features.why.journal_index import RESOURCE_BY_KIND
+from kube32_sim.features.why.serialization import serialize_ref
 
 KIND = "Explanation"
-MAX_NODES = 200  # nodes listed for a pending pod
-MAX_SUGGESTIONS = 3  # for "did you mean"
-
-
-def _may_have_problem_for(kind: str, pod: JsonObject) -> bool:
-    """Return whether a pod's problems belong in the explanation of an object of another kind."""
-    if kind not in ("Node", "Service") or not is_ready(pod) or is_terminating(pod):
-        return True
-    if pod["status"].get("phase") != "Running":  # Its kubelet has misspelled the phase, or left it out.
-        return True
-    # A missing container status is the fault of the node's kubelet, and does not affect a Service. That a pod has
-    # restarted and recovered affects a Service, and says nothing about the node.
-    return reports_first_container_ready(pod) == (kind == "Service")
 
 
 class ExplanationResource:
-    """Handler of the `explanations` resource. `scheduler` is None if scheduling is disabled."""
+    """Validates and authorizes a request for an Explanation, and has the explainer answer it."""
 
-    def __init__(
-        self,
-        registry: Registry,
-        journal: Journal,
-        scheduler: Scheduler | None,
-        runtime: ContainerRuntime,
-        *,
-        forecast: Forecast | None,
-        commands: Commands,
-        options: ServeOptions,
-    ) -> None:
-        self._advisor = PodAdvisor(registry, options, scheduler, forecast, commands)
-        self._commands = commands
-        self._firmware = get_firmware(options.firmware)
-        self._forecast = forecast
-        self._is_upstream = options.profile_choice.is_upstream
-        self._runtime = runtime
+    def __init__(self, registry: Registry, journal: Journal, explainer: Explainer, commands: Commands) -> None:
         self._registry = registry
         self._journal = journal
-        self._scheduler = scheduler
+        self._explainer = explainer
+        self._commands = commands
 
     async def explain(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
         """Return the Explanation with its status filled in.
@@ -186,12 +43,15 @@ class ExplanationResource:
         target = _parse_target(spec, field)
         if target.kind == "Service":
             await self._registry.ensure_fresh(self._registry.table.get_by_group_resource(ENDPOINT_SLICES))
-        explain = self._explain_pod if target.kind == "Pod" else self._explain_object
+        group, plural = RESOURCE_BY_KIND[target.kind]
+        read = AuthorizationAttributes("get", group, "v1", plural, "", target.namespace, target.name)
+        authorize_read(self._registry.authorizer, request, read, "an explanation")
+        explain = self._explainer.explain_pod if target.kind == "Pod" else self._explainer.explain_object
         now = self._registry.clock.now()
         status = {
             "now": format_rfc3339_micro(now),
             "recordedSince": format_rfc3339_micro(self._journal.complete_since),
-            **explain(request, target),
+            **explain(request.user, target),
         }
         kubectl = self._commands.kubectl()
         if any(kubectl in line for name in FIELDS_WITH_COMMANDS for line in status.get(name, ())):
@@ -200,376 +60,9 @@ class ExplanationResource:
             "kind": KIND,
             "apiVersion": API_VERSION,
             "metadata": {"creationTimestamp": format_rfc3339(now)},
-            "spec": {field: _serialize_ref(target, with_kind=field == "object")},
+            "spec": {field: serialize_ref(target, with_kind=field == "object")},
             "status": status,
         }
-
-    def _explain_object(self, request: WriteRequest, target: ObjectRef) -> JsonObject:
-        """Return the status fields for a workload, Service, node or Device."""
-        store = self._registry.store
-        resource = RESOURCE_BY_KIND[target.kind]
-        group, plural = resource
-        read = AuthorizationAttributes("get", group, "v1", plural, "", target.namespace, target.name)
-        authorize_read(self._registry.authorizer, request, read, "an explanation")
-        index = JournalIndex(self._journal)
-        stored = store.get(resource, f"{target.namespace}/{target.name}" if target.namespace else target.name)
-        if stored is not None and target.uid not in ("", stored.uid):
-            stored = None
-        uids = [item.entry.uid for item in index.list_by_name(resource, target.namespace, target.name)]
-        if stored is not None:
-            uids.append(stored.uid)
-        uid = next((uid for uid in reversed(uids) if target.uid in ("", uid)), "")
-        if not uid:
-            raise self._build_not_found_error(request.user, target)
-
-        links = build_causal_chain(index, uid)
-        status: JsonObject = {
-            "object": _serialize_ref(target._replace(uid=uid), with_kind=True),
-            "summary": "deleted" if stored is None else objects.summarize(store, target.kind, stored.get_object()),
-            "causes": [_serialize_link(link) for link in (collapse_history(links) if target.kind == "Node" else links)],
-            "notes": self._build_notices(None),
-        }
-        if not any(item.entry.action == CREATED for item in index.list_by_uid(uid)):
-            status["notes"].append(f"recorded history starts at {format_rfc3339(self._journal.complete_since)}")
-        if stored is not None:
-            self._add_problems(status, request.user, target, stored)
-        return {name: value for name, value in status.items() if value}
-
-    def _add_problems(self, status: JsonObject, user: User, target: ObjectRef, stored: StoredObject) -> None:
-        """Add what is wrong with an object, using only the pods, Events and nodes that the user may list."""
-        store = self._registry.store
-        if target.kind == "Node":
-            status["problems"] = describe_node_mistakes(self._registry, stored.get_object())
-        else:
-            status["problems"] = self._registry.report_problems.describe(stored.get_object())
-        status["problems"] += objects.describe_missing_controller(
-            self._registry, stored.group_resource, stored.get_object()
-        )
-        if holder := describe_finalizer_wait(stored.get_object()):
-            status["problems"].insert(0, f"being deleted: {holder}")
-        if self._may_list(user, "pods", target.namespace):
-            pods = objects.list_pods(store, target.kind, stored)
-            if target.kind == "Service":
-                status["problems"] += self._describe_service(user, stored.get_object(), pods)
-            elif target.kind == "Device" and not any(map(is_ready, pods)):
-                status["problems"] += self._describe_device(user, stored)
-            elif target.kind == "Node":
-                pods += objects.list_waiting_pods(store, target.name)
-            elif target.kind in workloads.KINDS and (target.kind != "DaemonSet" or self._may_list(user, "nodes")):
-                status["problems"] += workloads.describe_problems(
-                    target.kind,
-                    stored.get_object(),
-                    pods,
-                    store.list(NODES),
-                    commands=self._commands,
-                    upstream=self._is_upstream,
-                    honors_constraints=self._scheduler is not None and self._scheduler.honors_node_constraints,
-                )
-            elif target.kind == "DaemonSet":
-                status["notes"].append("the state of the rollout requires permission to list nodes")
-            self._add_diagnosis(status, user, [pod for pod in pods if _may_have_problem_for(target.kind, pod)])
-            status["problems"] += self._describe_claims(user, target.namespace, pods)
-            if self._may_list(user, "nodes"):
-                status["problems"] += self._describe_priorities(user, pods)
-                self._add_node_findings(status, pods)
-        else:
-            pods = []
-            status["notes"].append("the state of the pods requires permission to list pods")
-        self._add_forecast(status, user, target.kind, stored.get_object(), pods)
-        status["problems"] += objects.describe_conditions(target.kind, stored.get_object())
-        namespace = target.namespace or "default"
-        if self._may_list(user, "events", namespace):
-            # A ReplicaSet records why it cannot create a Deployment's pods. Node Events may lack the node's UID.
-            uids = {item.uid for item in objects.list_dependents(store, stored) if item.group_resource != PODS}
-            events = [
-                event.get_object()
-                for event in store.list(EVENTS, namespace)
-                if event.get_field_value("involvedObject.uid") in uids or _is_event_about(event, target.kind, stored)
-            ]
-            status["problems"] += objects.describe_events(events)
-        status["hints"] = list(islice(self._iter_hints(status, user, target.kind, stored.get_object(), pods), 1))
-
-    def _describe_priorities(self, user: User, pods: Sequence[JsonObject]) -> list[str]:
-        """Describe the priority of the first pending pod, preferring one that waits for its victims."""
-        pending = (pod for pod in pods if not pod["spec"].get("nodeName"))
-        pod = max(pending, key=lambda pod: "nominatedNodeName" in pod.get("status", ()), default=None)
-        if pod is None or self._scheduler is None:
-            return []
-        lines = describe_priority(self._scheduler.algorithm, pod, may_name_pods=self._may_list(user, "pods"))
-        return [f"pod {pod['metadata']['name']}: {line}" for line in lines]
-
-    def _iter_hints(
-        self, status: JsonObject, user: User, kind: str, obj: JsonObject, pods: Sequence[JsonObject]
-    ) -> Iterator[str]:
-        """Yield the hints for an object and its pods, the most pressing first. An explanation shows only one."""
-        store = self._registry.store
-        may_list_nodes = self._may_list(user, "nodes")
-        if kind == "Node":
-            yield from describe_missing_ready_report(obj, self._forecast, upstream=self._is_upstream)
-        # The finalizers of the pods are more pressing, because their owner may only be waiting for them.
-        if not any(map(describe_finalizer_wait, pods)):
-            yield from objects.describe_finalizer_remedies(kind, [obj], self._commands)
-        was_evicted = kind == "Pod" and any(cause.get("reason") == "Tainted" for cause in status["causes"])
-        yield from self._advisor.iter_hints(pods, may_list_nodes=may_list_nodes, was_evicted=was_evicted)
-        # A placeholder image causes no problem in the simulator, so it must not look like the explanation of one.
-        if may_list_nodes and not status["problems"] and kind not in ("Node", "Service"):
-            yield from objects.describe_container_images(store, pods)
-
-    def _describe_service(self, user: User, service: JsonObject, pods: Sequence[JsonObject]) -> list[str]:
-        """Return why a Service lacks ready endpoints. If it belongs to a Device, the Device says why it has no pod."""
-        store = self._registry.store
-        name = get_device_name(service)
-        if pods or name is None:
-            return services.describe_problems(store, service, pods)
-        namespace = service["metadata"]["namespace"]
-        if not self._may_list(user, "devices", namespace, kube32.GROUP):
-            return [f"Device {name} has no driver pod, and may be idle; its phase requires permission to list devices"]
-        device = store.get(DEVICES, f"{namespace}/{name}")
-        if device is None:
-            return [f"Device {name}, which this Service belongs to, no longer exists"]
-        return self._describe_device(user, device)
-
-    def _describe_device(self, user: User, device: StoredObject) -> list[str]:
-        node = self._registry.store.get(NODES, get_nested(device.get_object(), "status.nodeName") or "")
-        return services.describe_device(
-            device.get_object(), node if self._may_list(user, "nodes") else None, self._commands
-        )
-
-    def _add_forecast(
-        self, status: JsonObject, user: User, kind: str, obj: JsonObject, pods: Sequence[JsonObject]
-    ) -> None:
-        """Add what is due next for an object and its pods. Other nodes count only if the user may list them."""
-        if self._forecast is None:
-            return
-        nodes = [obj] if kind == "Node" else self._forecast.list_nodes_of(pods if self._may_list(user, "nodes") else ())
-        lines = self._forecast.describe(nodes=nodes, jobs=[obj] if kind == "Job" else [], pods=pods)
-        status["upcoming"] = lines[: objects.MAX_PROBLEMS]
-        status["notes"] += self._forecast.explain_failures(nodes, self._commands)
-
-    def _add_diagnosis(self, status: JsonObject, user: User, pods: Sequence[JsonObject]) -> list[Problem]:
-        """Add the problems of some pods, with their logs, and return the problems."""
-        diagnoser = PodDiagnoser(self._registry, user, self._explain_fit)
-        problems = diagnoser.diagnose(pods)
-        shown = problems[: objects.MAX_PROBLEMS]
-        status["problems"] += [problem.message if "pod" in status else problem.describe() for problem in shown]
-        if omitted := len(problems) - len(shown):
-            status["problems"].append(f"and {pluralize(omitted, 'more problem')} with pods")
-        status["logs"] = [
-            {"pod": problem.pod, "container": problem.container, "lines": problem.log}
-            for problem in shown
-            if problem.log
-        ]
-        if diagnoser.missing_permissions:
-            status["notes"].append(
-                f"details require permission to {' and '.join(sorted(diagnoser.missing_permissions))}"
-            )
-        return problems
-
-    def _add_node_findings(self, status: JsonObject, pods: Sequence[JsonObject]) -> None:
-        """Add what the nodes reveal about some pods. The user must be allowed to list nodes."""
-        status["problems"] += describe_unreachable_pods(self._registry.store, pods, self._forecast)
-        status["problems"] += describe_memory_needs(pods, self._firmware)
-
-    def _explain_pod(self, request: WriteRequest, target: ObjectRef) -> JsonObject:
-        """Return the status fields for a pod."""
-        pod_read = AuthorizationAttributes("get", "", "v1", "pods", "", target.namespace, target.name)
-        authorize_read(self._registry.authorizer, request, pod_read, "an explanation")
-        index = JournalIndex(self._journal)
-        pod_ref, stored = self._find_pod(request.user, target, index)
-        pod = stored.get_object() if stored is not None else None
-        links, notices = self._build_links(pod_ref, pod, index)
-        if pod is not None:
-            notices += self._describe_claims(request.user, target.namespace, [pod])
-        may_list = self._may_list(request.user, "nodes")
-        nodes, omitted = self._evaluate_nodes(pod) if pod is not None and may_list else ([], 0)
-        status: JsonObject = {
-            "pod": _build_pod_state(pod_ref, pod),
-            "summary": _summarize(pod, links),
-            "causes": [_serialize_link(link) for link in links],
-        }
-        if nodes:
-            status["nodes"] = nodes
-        if omitted:
-            status["nodesLeftOut"] = omitted
-        notices += self._build_notices(pod)
-        if not may_list and pod is not None and self._is_pending(pod):
-            notices.append("per-node results require permission to list nodes")
-        status["notes"] = notices
-        status["problems"] = []
-        if pod is not None and (pod["spec"].get("nodeName") or is_daemon_pod(pod) or is_terminating(pod)):
-            problems = self._add_diagnosis(status, request.user, [pod])
-            if problems and problems[0].reason and "deletionTimestamp" not in pod["metadata"]:
-                status["summary"] += f" ({problems[0].reason})"
-            # The problem of a container that failed for this reason already says what could not be run.
-            explained = {
-                problem.container for problem in problems if problem.exit and problem.exit[1] == "NotSimulated"
-            }
-            status["containers"] = [entry for entry in self._explain_containers(pod) if entry["name"] not in explained]
-        elif pod is not None and may_list:
-            mismatch = describe_unmatched_selector(pod["spec"], self._registry.store.list(NODES))
-            status["problems"] = [mismatch] if mismatch else []
-        if pod is not None and may_list:
-            if self._scheduler is not None:
-                status["problems"] += describe_shortages(self._scheduler.algorithm, get_namespaced_name(pod))
-                may_name_pods = self._may_list(request.user, "pods")
-                status["problems"] += describe_priority(self._scheduler.algorithm, pod, may_name_pods=may_name_pods)
-            self._add_node_findings(status, [pod])
-        if pod is not None:
-            self._add_forecast(status, request.user, "Pod", pod, [pod])
-            status["hints"] = list(islice(self._iter_hints(status, request.user, "Pod", pod, [pod]), 1))
-        return {name: value for name, value in status.items() if value or name == "causes"}
-
-    def _explain_containers(self, pod: JsonObject) -> list[JsonObject]:
-        """Explain a pod's containers, unless something other than a simulated kubelet reports on them."""
-        stored = self._registry.store.get(NODES, pod["spec"].get("nodeName", ""))
-        if stored is None:
-            return []
-        node = stored.get_object()
-        if not has_simulated_kubelet(node):
-            return []
-        return [explanation._asdict() for explanation in explain_containers(pod, self._runtime)]
-
-    def _find_pod(self, user: User, target: ObjectRef, index: JournalIndex) -> tuple[ObjectRef, StoredObject | None]:
-        """Return a pod's reference with its UID filled in, and the stored pod or None if it was deleted.
-
-        Raises ApiError 404 if the pod is not found in the store, the journal or any Event.
-        """
-        stored = self._registry.store.get(PODS, f"{target.namespace}/{target.name}")
-        if stored is not None and target.uid in ("", stored.uid):
-            return target._replace(uid=stored.uid), stored
-        journal_uids = [item.entry.uid for item in index.list_by_name(PODS, target.namespace, target.name)]
-        event_uids = [item.get_field_value("involvedObject.uid") for item in self._list_events(target)]
-        for uid in reversed([*event_uids, *journal_uids]):
-            if uid and target.uid in ("", uid):
-                return target._replace(uid=uid), None
-        raise self._build_not_found_error(user, target, index.collect_pod_names(target.namespace))
-
-    def _list_events(self, pod_ref: ObjectRef) -> list[StoredObject]:
-        """Return the Events for a pod name, narrowed by UID if the reference has one."""
-        events = self._registry.store.list(EVENTS, pod_ref.namespace)
-        named = [event for event in events if event.get_field_value("involvedObject.name") == pod_ref.name]
-        pod_events = (event for event in named if event.get_field_value("involvedObject.kind") == "Pod")
-        return [
-            event
-            for event in pod_events
-            if not pod_ref.uid or event.get_field_value("involvedObject.uid") in ("", pod_ref.uid)
-        ]
-
-    def _may_list(self, user: User, plural: str, namespace: str = "", group: str = "") -> bool:
-        return self._registry.authorizer.decide(
-            user, AuthorizationAttributes("list", group, "v1", plural, "", namespace)
-        ).allowed
-
-    def _build_not_found_error(self, user: User, target: ObjectRef, past_names: Iterable[str] = ()) -> errors.ApiError:
-        """Build a 404 error that suggests another namespace, kind or name, among the objects that the user may list."""
-        store = self._registry.store
-        group, plural = resource = RESOURCE_BY_KIND[target.kind]
-        names: list[str] = []
-        if self._may_list(user, plural, target.namespace, group):
-            names = sorted({*(stored.name for stored in store.list(resource, target.namespace)), *past_names})
-        similar = [name for name in names if name.startswith(f"{target.name}-")]
-        if len(names) <= MAX_COMPARED_NAMES:
-            similar += [
-                name for name in difflib.get_close_matches(target.name, names, MAX_SUGGESTIONS) if name not in similar
-            ]
-        everywhere = store.list(resource) if self._may_list(user, plural, group=group) else ()
-        namespaces = sorted({item.namespace for item in everywhere if item.name == target.name})
-        error = errors.not_found(group, plural, target.name)
-        location = f"namespace {target.namespace}" if target.namespace else "the cluster"
-        error.message += f" in {location} or in the recorded history"
-        if target.uid:
-            error.message += f" (UID {target.uid})"
-        elif namespaces:
-            error.message += f"; a {target.kind.lower()} with this name exists in namespace {namespaces[0]}"
-        elif namesakes := self._list_namesakes(user, target):
-            error.message += f"; did you mean {' or '.join(namesakes)}?"
-        elif similar:
-            error.message += f"; did you mean {' or '.join(similar[:MAX_SUGGESTIONS])}?"
-        return error
-
-    def _list_namesakes(self, user: User, target: ObjectRef) -> list[str]:
-        """Return `KIND/NAME` for each workload, Service or node of another kind that has the target's name."""
-        namesakes = []
-        for kind in objects.KINDS:
-            group, plural = RESOURCE_BY_KIND[kind]
-            namespace = "" if kind == "Node" else target.namespace or "default"
-            stored = self._registry.store.get((group, plural), f"{namespace}/{target.name}".removeprefix("/"))
-            if stored is not None and kind != target.kind and self._may_list(user, plural, namespace, group):
-                namesakes.append(f"{kind.lower()}/{target.name}")
-        return namesakes
-
-    def _build_links(
-        self, pod_ref: ObjectRef, pod: JsonObject | None, index: JournalIndex
-    ) -> tuple[list[CausalLink], list[str]]:
-        # The journal omits status writes, so nothing links a pod that its kubelet ended to the node's fault.
-        is_disrupted = get_nested(pod, "status.reason") in ("Evicted", "Terminated", "NodeShutdown")
-        links = build_causal_chain(index, pod_ref.uid, index.list_node_disruptions(pod_ref.uid) if is_disrupted else ())
-        creation = next((item for item in index.list_by_uid(pod_ref.uid) if item.entry.action == CREATED), None)
-        if creation is not None:
-            cause = creation.entry.cause
-            since = format_rfc3339(self._journal.complete_since)
-            if cause is None or cause.trigger is None or index.find_causes(creation):
-                return links, []
-            owner = f"{cause.trigger.kind} {cause.trigger.name}"
-            return links, [f"recorded history starts at {since}, after the change to {owner} that led to this pod"]
-        event_links = list(
-            derive_links_from_events((item.get_object() for item in self._list_events(pod_ref)), pod_ref)
-        )
-        scheduled = any(link.node for link in event_links) or any(
-            link.node for link in links if link.about.uid == pod_ref.uid
-        )
-        pod_links = list(derive_links_from_pod(pod, scheduled)) if pod is not None else []
-        since = format_rfc3339(self._journal.complete_since)
-        notice = f"recorded history starts at {since}; earlier steps are inferred from the pod and its events"
-        return merge_chains([*pod_links, *event_links], links), [notice]
-
-    def _build_notices(self, pod: JsonObject | None) -> list[str]:
-        notices = []
-        if self._registry.store.is_optimistic:
-            notices.append("each replica records only its own writes; query the leader for the most complete history")
-        spec = pod["spec"] if pod is not None else {}
-        if pod is None or spec.get("nodeName") or "deletionTimestamp" in pod["metadata"]:
-            return notices
-        gates = [gate.get("name", "") for gate in spec.get("schedulingGates") or ()]
-        if gates and not self._is_pending(pod):
-            notices.append(f"the pod is blocked by scheduling gates: {', '.join(gates)}")
-        names = SCHEDULER_NAMES if self._scheduler is None else self._scheduler.cache.model.scheduler_names
-        if spec.get("schedulerName", "") not in names and not self._is_pending(pod):
-            notices.append(f"the pod is waiting for scheduler {spec['schedulerName']} (spec.schedulerName)")
-        elif self._scheduler is None:
-            notices.append("the scheduler is disabled (--controllers)")
-        return notices
-
-    def _describe_claims(self, user: User, namespace: str, pods: Sequence[JsonObject]) -> list[str]:
-        """Describe the claims that the pods without a node wait for, as far as the user may see them."""
-        store = self._registry.store
-        waiting = [pod for pod in pods if not pod["spec"].get("nodeName")]
-        lines = []
-        if self._may_list(user, "events", namespace):
-            lines += claims.describe_unbound_claims(store, namespace, waiting)
-        if all(self._may_list(user, plural, group=group) for group, plural in claims.DEVICE_RESOURCES):
-            lines += claims.describe_unallocated_claims(store, namespace, waiting)
-        return lines
-
-    def _is_pending(self, pod: JsonObject) -> bool:
-        """Return whether the pod is waiting for the built-in scheduler."""
-        return self._scheduler is not None and self._scheduler.handles(pod)
-
-    def _explain_fit(self, pod: JsonObject, node: str) -> str:
-        if self._scheduler is None or not self._is_pending(pod):
-            return ""
-        return self._scheduler.explain_by_node(pod, only=node).get(node, "")
-
-    def _evaluate_nodes(self, pod: JsonObject) -> tuple[list[JsonObject], int]:
-        """Return the per-node results for a pending pod, and the number of nodes omitted."""
-        if self._scheduler is None or not self._is_pending(pod):
-            return [], 0
-        if is_daemon_pod(pod) and get_pinned_node(pod):  # Its diagnosis covers the only node that matters.
-            return [], 0
-        results = self._scheduler.explain_by_node(pod)
-        listed = list(results.items())[:MAX_NODES]
-        fits = "fits now; the pod is waiting for the next scheduling attempt"
-        return [{"name": name, "reason": reason or fits} for name, reason in listed], len(results) - len(listed)
 
 
 def _parse_target(spec: JsonObject, field: str) -> ObjectRef:
@@ -587,62 +80,3 @@ def _parse_target(spec: JsonObject, field: str) -> ObjectRef:
         raise errors.invalid(GROUP, KIND, "", causes)
     namespace = "" if kind == "Node" else reference.get("namespace") or "default"
     return ObjectRef(kind, namespace, reference["name"], reference.get("uid") or "")
-
-
-def _serialize_ref(reference: ObjectRef, *, with_kind: bool) -> JsonObject:
-    fields = {"namespace": reference.namespace, "name": reference.name, "uid": reference.uid}
-    if with_kind:
-        fields = {"kind": reference.kind, **fields}
-    return {name: value for name, value in fields.items() if value}
-
-
-def _is_event_about(event: StoredObject, kind: str, stored: StoredObject) -> bool:
-    return (
-        event.get_field_value("involvedObject.kind") == kind
-        and event.get_field_value("involvedObject.name") == stored.name
-        and event.get_field_value("involvedObject.uid") in ("", stored.name, stored.uid)
-    )
-
-
-def _build_pod_state(pod_ref: ObjectRef, pod: JsonObject | None) -> JsonObject:
-    state: JsonObject = {"namespace": pod_ref.namespace, "name": pod_ref.name, "uid": pod_ref.uid}
-    if pod is None:
-        return {**state, "gone": True}
-    state["phase"] = pod.get("status", {}).get("phase", "")
-    if pod["spec"].get("nodeName"):
-        state["node"] = pod["spec"]["nodeName"]
-    if "deletionTimestamp" in pod["metadata"]:
-        state["deletionTimestamp"] = pod["metadata"]["deletionTimestamp"]
-    return state
-
-
-def _summarize(pod: JsonObject | None, links: Sequence[CausalLink]) -> str:
-    if pod is None:
-        node = next((link.node for link in reversed(links) if link.node and link.about.kind == "Pod"), "")
-        return f"deleted; last bound to {node}" if node else "deleted"
-    node = pod["spec"].get("nodeName", "")
-    phase = pod.get("status", {}).get("phase", "Pending")
-    location = f"on {node}" if node else "without a node"
-    if "deletionTimestamp" in pod["metadata"]:
-        return f"being deleted, {phase} {location}"
-    return f"{phase} {location}"
-
-
-def _serialize_link(link: CausalLink) -> JsonObject:
-    pod_ref = {key: value for key, value in link.about._asdict().items() if value and key != "revision"}
-    fields: dict[str, Any] = {
-        "time": format_rfc3339_micro(link.at),
-        "revision": str(link.revision or ""),
-        "actor": link.actor,
-        "manager": link.manager,
-        "reason": link.reason,
-        "message": link.message,
-        "about": pod_ref,
-        "node": link.node,
-        "because": list(link.cause_indexes),
-        "source": link.source,
-        "count": link.repeated_at and len(link.repeated_at) + 1,
-        "firstTime": link.repeated_at and format_rfc3339_micro(link.repeated_at[0]),
-        "collapsed": link.is_collapsed,
-    }
-    return {key: value for key, value in fields.items() if value}

@@ -11,7 +11,7 @@ from kube32_sim.apimachinery.clock.virtual import EPOCH
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import ObjectRef
 from kube32_sim.features.why.causal_chain import EVENT, OBJECT, CausalLink
-from kube32_sim.features.why.resource import derive_links_from_events, derive_links_from_pod, merge_chains
+from kube32_sim.features.why.inferred_links import derive_links_from_events, derive_links_from_pod, merge_chains
 from tests.support import objects
 
 POD_REF = ObjectRef("Pod", "default", "p", "u")
