@@ -125,9 +125,6 @@ def write_kubeconfig(path: Path, access: Access) -> Path:
     path = to_absolute_path(path)
     check_kubeconfig_path(path)
     old = load_kubeconfig(path) if path.exists() else {}
-    old_server = _index_entries(old, "clusters", "cluster", path).get(CONTEXT_NAME, {}).get("server")
-    if old_server and old_server != access.server:
-        log.warning("overwriting %s, which pointed to %s; it now points to %s", path, old_server, access.server)
     document = build_kubeconfig(access)
     for name, context in _index_entries(old, "contexts", "context", path).items():
         if name != CONTEXT_NAME:
@@ -139,6 +136,24 @@ def write_kubeconfig(path: Path, access: Access) -> Path:
             document["current-context"] = name
     save_kubeconfig(path, document, check_content=_check_own_kubeconfig)
     return path
+
+
+def read_own_server(path: Path) -> Access | None:
+    """Return the server that a simulator's kubeconfig names, if any.
+
+    The result has no credentials, because any program may have that port by now.
+    """
+    path = to_absolute_path(path)
+    document = load_kubeconfig(path) if path.exists() else {}
+    cluster = _index_entries(document, "clusters", "cluster", path).get(CONTEXT_NAME, {})
+    if not cluster.get("server"):
+        return None
+    try:
+        ca = _read_data_or_file(cluster, "certificate-authority", path.parent)
+    except KubeconfigError:  # No client can use this file any more.
+        return None
+    name = str(cluster.get("tls-server-name") or "")
+    return Access(str(cluster["server"]), ca=ca, insecure=ca is None, server_name=name)
 
 
 def warn_about_missing_namespaces(path: Path, namespaces: Collection[str]) -> None:
@@ -159,10 +174,20 @@ def warn_about_missing_namespaces(path: Path, namespaces: Collection[str]) -> No
 def check_kubeconfig_path(path: Path) -> None:
     """Raise KubeconfigError if `write_kubeconfig` would refuse to replace a file."""
     path = to_absolute_path(path)
+    _refuse_path_list(path)
     if kind := describe_special_file(path):
         raise KubeconfigError(f"the kubeconfig {path} is {kind}; specify a regular file with --kubeconfig")
     with _convert_write_errors(path):
         check_replaceable(path, _check_own_kubeconfig)
+
+
+def _refuse_path_list(path: Path) -> None:
+    # Clients would split such a path in $KUBECONFIG, and use the cluster in its first part.
+    if os.pathsep in str(path):
+        raise KubeconfigError(
+            f'cannot write the kubeconfig {path}: "{os.pathsep}" makes it a list of files; '
+            "give --kubeconfig one file, whose path lacks that character"
+        )
 
 
 def _parse_whole_kubeconfig(stream: BinaryIO) -> JsonObject | None:
@@ -203,6 +228,7 @@ def _is_own_context(entry: object) -> bool:
 
 def save_kubeconfig(path: Path, document: JsonObject, *, check_content: ContentCheck = _check_any_kubeconfig) -> None:
     """Replace a kubeconfig atomically, with mode 0600. Raise KubeconfigError if it is another file or is unwritable."""
+    _refuse_path_list(path)
     text = yamltext.dumps(document)
     with _convert_write_errors(path):
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)

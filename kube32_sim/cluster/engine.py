@@ -20,7 +20,7 @@ from kube32_sim.apiserver.bootstrap import (
 )
 from kube32_sim.apiserver.server.app import ApiServer
 from kube32_sim.apiserver.server.exposure import check_exposure
-from kube32_sim.client.kubeconfig import Access, check_kubeconfig_path, warn_about_missing_namespaces, write_kubeconfig
+from kube32_sim.client.kubeconfig import Access, warn_about_missing_namespaces, write_kubeconfig
 from kube32_sim.cluster.assembly import Components, build_components
 from kube32_sim.cluster.behavior_file import apply_behaviors, read_behavior_file
 from kube32_sim.cluster.callbacks import ClusterCallbacks
@@ -30,6 +30,7 @@ from kube32_sim.cluster.default_objects import DefaultObjects
 from kube32_sim.cluster.fleet_edits import apply_fleet, check_fleet, read_fleet_record
 from kube32_sim.cluster.history import History
 from kube32_sim.cluster.initial_state import InitialState, copy_state, open_state
+from kube32_sim.cluster.kubeconfig_owner import check_kubeconfig_is_free
 from kube32_sim.cluster.profile import resolve_profile
 from kube32_sim.cluster.store_factory import record_scheduler, to_startup_error
 from kube32_sim.cluster.stored_nodes import record_node_options, warn_about_dropped_nodes
@@ -92,7 +93,7 @@ class Engine:
         behaviors = read_behavior_file(self.options.container_behaviors)
         local_rules = _read_local_rules(self.options.local_programs)
         if self.options.kubeconfig is not None:
-            check_kubeconfig_path(self.options.kubeconfig)
+            self._stopped_server = await check_kubeconfig_is_free(self.options.kubeconfig)
         template = self.template
         fleet = self._read_fleet()
         if template is None:
@@ -231,6 +232,8 @@ class Engine:
         # This also makes all earlier writes durable, which they must be before a client is told to connect.
         await self.store.persist_time(self.clock.now())
         if self.options.kubeconfig is not None:
+            # Another server may have started with the same file in the meantime.
+            await check_kubeconfig_is_free(self.options.kubeconfig, stopped=self._stopped_server)
             path = self.address.kubeconfig = write_kubeconfig(self.options.kubeconfig, self.access)
             warn_about_missing_namespaces(path, {stored.name for stored in self.store.list(NAMESPACES)})
         self._ready = True

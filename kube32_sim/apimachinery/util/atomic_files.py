@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import stat
 import tempfile
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -22,7 +23,7 @@ class ForeignFileError(Exception):
 def check_replaceable(path: Path, check_content: ContentCheck) -> None:
     """Raise ForeignFileError unless a file, or the target of that symlink, is missing, empty or of the caller's kind.
 
-    Call this before replacing or deleting any path that the user has chosen.
+    A read-only file is never replaceable. Call this before replacing or deleting any path that the user has chosen.
     """
     # A path such as `missing/../notes.txt` does not exist as it is written, but the file that it resolves to may.
     target = Path(os.path.realpath(path))
@@ -32,8 +33,15 @@ def check_replaceable(path: Path, check_content: ContentCheck) -> None:
     elif target.exists() and target.stat().st_size:
         with target.open("rb") as stream:
             problem = check_content(stream)
+    if not problem and is_read_only(target):
+        problem = "is read-only"
     if problem:
         raise ForeignFileError(f"{path} {problem} and will not be overwritten")
+
+
+def is_read_only(path: Path) -> bool:
+    """Return whether a file exists and is write-protected. The system would still let root, or a rename, replace it."""
+    return path.exists() and not (path.stat().st_mode & stat.S_IWUSR and os.access(path, os.W_OK))
 
 
 @contextmanager

@@ -18,10 +18,7 @@ from kube32_sim.storage.gc_pause import pause_gc
 
 _WSAEACCES = 10013  # Windows has reserved the port, or another program has bound it exclusively.
 BIND_ERRNOS = (errno.EADDRINUSE, errno.EADDRNOTAVAIL, errno.EACCES, errno.EPERM, _WSAEACCES)
-PORT_HINT = (
-    "; choose another port with --port N, or a free one with --port 0. "
-    "If another simulator is running, also pass --kubeconfig with a new file, so that each has its own"
-)
+PORT_HINT = "; choose another port with --port N, or a free one with --port 0"
 
 
 def run(parsed: argparse.Namespace) -> int:

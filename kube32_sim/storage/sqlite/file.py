@@ -19,7 +19,7 @@ from typing import BinaryIO
 import orjson
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.atomic_files import ForeignFileError, check_replaceable
+from kube32_sim.apimachinery.util.atomic_files import ForeignFileError, check_replaceable, is_read_only
 from kube32_sim.storage.interface import StoreError
 from kube32_sim.storage.sqlite.rows import CorruptRecordError, Row, compute_checksum
 
@@ -73,6 +73,8 @@ def check_or_create(path: Path, open_files: Collection[FileId]) -> FileId:
         raise StoreError(f"--store: {path} is already in use by this process; use another file")
     if not created:
         _check_header(path, _read_header(path), has_journal=journal.exists())
+    if is_read_only(path):  # Root can open it for writing all the same.
+        raise StoreError(f"--store: {path} is read-only; make it writable, or use a copy")
     return identity
 
 

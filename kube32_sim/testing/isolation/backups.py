@@ -53,6 +53,8 @@ class KubeconfigBackups:
 
         if Path(path).is_symlink():
             return  # A program has put it there, and it may lead to the user's own file.
+        with suppress(OSError):  # The file is ours, even if the program that changed it has made it read-only.
+            Path(path).chmod(0o600)
         # The file's directory may have been removed with its cluster, or another thread may have discarded the backup.
         with suppress(OSError, KeyError), open_atomically(Path(path), lambda _: None) as file:
             file.write(self._contents[path])

@@ -298,8 +298,7 @@ def test_port_in_use_error_suggests_alternatives(tmp_path: Path) -> None:
     (line,) = result.stderr.splitlines()
     assert f"127.0.0.1:{port}" in line
     assert "address already in use" in line.lower()
-    assert "; choose another port with --port N, or a free one with --port 0. " in line
-    assert "also pass --kubeconfig with a new file" in line
+    assert line.endswith("; choose another port with --port N, or a free one with --port 0")
     assert not (tmp_path / "kubeconfig").exists()
 
 

@@ -13,7 +13,7 @@ from kube32_sim.apis.core.node_state import is_node_ready
 from tests.support import objects
 from tests.support.http import Http
 from tests.support.ports import reserve_port
-from tests.support.servers import running_server, start_command
+from tests.support.servers import run_python, running_server, start_command
 from tests.support.waiting import WAIT_TIMEOUT, until
 
 PODS = "/api/v1/namespaces/default/pods"
@@ -59,16 +59,18 @@ def test_serve_prints_the_failure_timeline_if_nodes_can_fail(
 
 
 @pytest.mark.slow
-def test_serve_warns_when_replacing_kubeconfig_of_another_server(tmp_path: Path) -> None:
-    (tmp_path / "second").mkdir()
-    options = ("--nodes", "0", "--kubeconfig", str(tmp_path / "shared"))
-    with running_server(tmp_path, *options) as first, running_server(tmp_path / "second", *options) as second:
-        assert first.log.read_text() == ""
-        (line,) = second.log.read_text().splitlines()
-    assert (
-        f"WARNING kube32_sim.client.kubeconfig: overwriting {tmp_path / 'shared'}, which pointed to {first.url};"
-        in line
-    )
+def test_second_serve_leaves_the_kubeconfig_of_the_first_alone(tmp_path: Path) -> None:
+    path = tmp_path / "shared"
+    options = ("--nodes", "0", "--tls-self-signed", "--kubeconfig", str(path))
+    with running_server(tmp_path, *options) as first:
+        content = path.read_bytes()
+        second = run_python("-m", "kube32_sim", "serve", "--port", "0", *options)
+        assert second.returncode == 1
+        assert f"belongs to the simulator at {first.url}" in second.stderr
+        assert "--kubeconfig" in second.stderr
+        assert path.read_bytes() == content
+    with running_server(tmp_path, *options) as third:
+        assert third.url in path.read_text()
 
 
 @pytest.mark.slow

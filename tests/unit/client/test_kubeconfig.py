@@ -57,16 +57,10 @@ def test_write_expands_home_directory(tmp_path: Path, monkeypatch: pytest.Monkey
     assert write_kubeconfig(Path("~/.kube/kube32-sim"), Access("http://x")) == tmp_path / ".kube" / "kube32-sim"
 
 
-def test_write_replaces_generated_file_and_warns_on_server_change(
-    tmp_path: Path, caplog: pytest.LogCaptureFixture
-) -> None:
+def test_write_replaces_generated_file(tmp_path: Path) -> None:
     write_kubeconfig(tmp_path / "config", Access("http://127.0.0.1:1"))
-    write_kubeconfig(tmp_path / "config", Access("http://127.0.0.1:1", token="other"))
-    assert caplog.messages == []
     write_kubeconfig(tmp_path / "config", Access("http://127.0.0.1:2"))
     assert read_access([tmp_path / "config"]).server == "http://127.0.0.1:2"
-    (message,) = caplog.messages
-    assert message.startswith(f"overwriting {tmp_path / 'config'}, which pointed to http://127.0.0.1:1;")
 
 
 def test_write_returns_absolute_path(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
