@@ -1,7 +1,7 @@
 """Resolve conflicts between a snapshot's objects and existing objects with the same key.
 
 Bootstrap objects, Events, discovered Devices, and the Nodes and Leases that `--nodes` selects are replaced under any
-policy, except that `Skip` keeps those from which the snapshot was saved.
+policy, unless that would undo a user's edit. `Skip` also keeps those from which the snapshot was saved.
 """
 
 from __future__ import annotations
@@ -32,11 +32,13 @@ from kube32_sim.apimachinery.group_resources import (
     SERVICES,
     STORAGE_CLASSES,
 )
+from kube32_sim.apimachinery.output.terminal import format_names
 from kube32_sim.apimachinery.types import GroupResource
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE
 from kube32_sim.apis.default_classes import LOCAL_PROVISIONER, STANDARD_CLASS
 from kube32_sim.apis.kube32 import is_sha256
 from kube32_sim.apiserver.bootstrap import KUBE32_NAMESPACE, SYSTEM_CONFIG_MAPS, SYSTEM_NAMESPACES
+from kube32_sim.features.snapshot.importer.edits import list_undone_edits
 from kube32_sim.features.snapshot.importer.validation import ValidatedObject
 from kube32_sim.storage.objects import StoredObject
 
@@ -89,16 +91,25 @@ def resolve_conflict(
         return ConflictResolution.SAME
     if policy is ConflictPolicy.SKIP and new.uid == existing.uid:
         return ConflictResolution.SKIP  # The user may have changed even a bootstrap object since the snapshot.
-    if _is_replaceable(existing, replaceable_nodes):
+    if existing.group_resource == EVENTS:
+        return ConflictResolution.REPLACE
+    if _is_built_in(existing, replaceable_nodes) and not list_undone_edits(new, existing):
         return ConflictResolution.REPLACE
     if existing.group_resource == IP_ADDRESSES and _has_same_spec(new, existing):
         return ConflictResolution.REPLACE  # The conflict, if there is one, is that of the address's Service.
     return ConflictResolution(policy.value.lower())
 
 
-def _is_replaceable(existing: StoredObject, replaceable_nodes: Collection[str]) -> bool:
+def describe_conflict(new: ValidatedObject, existing: StoredObject, replaceable_nodes: Collection[str]) -> str:
+    """Say why an object fails the import."""
+    edits = list_undone_edits(new, existing) if _is_built_in(existing, replaceable_nodes) else []
+    reason = f", and loading it would undo changes to {format_names(edits)}" if edits else ""
+    return f"{new.display_name} already exists{reason}"
+
+
+def _is_built_in(existing: StoredObject, replaceable_nodes: Collection[str]) -> bool:
     group_resource = existing.group_resource
-    if group_resource[0] in _BOOTSTRAP_GROUPS or group_resource == EVENTS:
+    if group_resource[0] in _BOOTSTRAP_GROUPS:
         return True
     if existing.key in _BOOTSTRAP_KEYS.get(group_resource, ()) or _BOOTSTRAP_NAMES.get(group_resource) == existing.name:
         return True

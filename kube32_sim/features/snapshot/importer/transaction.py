@@ -36,7 +36,12 @@ from kube32_sim.apis.core.service_account_tokens import reissue_stored_token
 from kube32_sim.apiserver.registry.registry import MAX_ATTEMPTS, Registry
 from kube32_sim.apiserver.registry.service_addresses import get_cluster_ips
 from kube32_sim.features.snapshot import CONFLICT_HINT
-from kube32_sim.features.snapshot.importer.conflicts import ConflictPolicy, ConflictResolution, resolve_conflict
+from kube32_sim.features.snapshot.importer.conflicts import (
+    ConflictPolicy,
+    ConflictResolution,
+    describe_conflict,
+    resolve_conflict,
+)
 from kube32_sim.features.snapshot.importer.conversion import WorkloadConverter, adopt_node, index_external_board_pods
 from kube32_sim.features.snapshot.importer.validation import ValidatedObject
 from kube32_sim.storage.gc_pause import pause_gc
@@ -244,7 +249,7 @@ class ImportTransaction:
                 if existing.uid != validated.uid and group_resource != CRDS:
                     self._to_replace[group_resource, validated.key] = existing.uid
             elif resolution is ConflictResolution.FAIL:
-                message = f"{validated.display_name} already exists"
+                message = describe_conflict(validated, existing, options.replaceable_nodes)
                 conflicts.append(FieldError("FieldValueDuplicate", f"spec.lines[{validated.line}]", message))
             else:
                 self._map_uid(validated, existing.uid)
