@@ -20,6 +20,7 @@ import orjson
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import SERVICE_ACCOUNT_PREFIX, User, build_service_account_user
+from kube32_sim.apis.sim.unknown_data import UNKNOWN_VALUE
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ec import EllipticCurvePrivateKey
@@ -234,11 +235,11 @@ def build_legacy_claims(account: JsonObject, secret: str) -> JsonObject:
 
 
 def holds_token(secret: JsonObject) -> bool:
-    """Return whether a Secret is a ServiceAccount token Secret that contains a JSON Web Token."""
+    """Return whether a Secret is a ServiceAccount token Secret that contains a JSON Web Token, or a hidden one."""
     if secret.get("type") != TOKEN_SECRET_TYPE:
         return False
-    token = base64.b64decode((secret.get("data") or {}).get("token") or "")
-    return bool(read_unverified_issuer(token.decode("ascii", "replace")))
+    token = (secret.get("data") or {}).get("token") or ""
+    return token == UNKNOWN_VALUE or bool(read_unverified_issuer(base64.b64decode(token).decode("ascii", "replace")))
 
 
 def reissue_stored_token(secret: JsonObject, key: SigningKey) -> None:

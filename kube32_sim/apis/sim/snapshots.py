@@ -32,7 +32,8 @@ def build_definitions() -> dict[str, JsonObject]:
                 "Firmware of the saved cluster, by default baseline. If `profile` is set, it must match this server's."
             ),
             "complete": describe_boolean(
-                "Whether the snapshot covers the whole cluster. If so, missing owners count as deleted."
+                "Whether the snapshot covers the whole cluster. If so, and unless it is foreign, missing owners count "
+                "as deleted."
             ),
             "onConflict": describe_string("How to handle objects that already exist: Fail (default), Skip or Replace."),
             "foreign": describe_boolean(

@@ -1,4 +1,4 @@
-"""The markers with which a preview's copy tells its kubelets what it does not know about a Secret or ConfigMap."""
+"""The markers with which a copy of a cluster tells its kubelets what it does not know about a Secret or ConfigMap."""
 
 from base64 import b64encode
 

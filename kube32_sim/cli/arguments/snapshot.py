@@ -25,11 +25,11 @@ def _add_save_action(actions: Commands) -> None:
     save = add_action(
         actions,
         "save",
-        "Save a point-in-time snapshot of all objects in a cluster",
+        "Save a snapshot of all objects in a cluster",
         usage="FILE [OPTION]...",
         examples={
             "Save the state of the simulator": "state.jsonl",
-            "Save a real cluster without its Secrets": "prod.jsonl.gz --kubeconfig ~/.kube/config --without-secrets",
+            "Save a real cluster": "prod.jsonl.gz --kubeconfig ~/.kube/config",
         },
     )
     save.add_argument(
@@ -38,7 +38,14 @@ def _add_save_action(actions: Commands) -> None:
         help="Output file, or - for standard output. The format is JSON Lines, or YAML if the name ends in "
         ".yaml. Append .gz to compress it.",
     )
-    save.add_argument("--without-secrets", action="store_true", help="Omit Secrets.")
+    secrets = save.add_mutually_exclusive_group()
+    secrets.add_argument(
+        "--with-secrets",
+        action="store_true",
+        help="Save the values of a real cluster's Secrets. By default, only their keys are saved. "
+        "A simulator's Secrets are always saved with their values.",
+    )
+    secrets.add_argument("--without-secrets", action="store_true", help="Omit Secrets, even their names and keys.")
 
 
 def _add_load_action(actions: Commands) -> None:

@@ -27,7 +27,8 @@ def run(parsed: argparse.Namespace) -> int:
     try:
         if parsed.action == "save":
             excluded = frozenset((SECRETS,)) if parsed.without_secrets else frozenset()
-            _report_saved(asyncio.run(_save(access, parsed.file, excluded)), parsed.file)
+            saved = asyncio.run(_save(access, parsed.file, excluded, with_secrets=parsed.with_secrets))
+            _report_saved(saved, parsed.file)
         else:
             objects = read_snapshot(parsed.files)
             options = LoadOptions(parsed.on_conflict.capitalize(), parsed.strict, parsed.leave_nodes, parsed.dry_run)
@@ -51,20 +52,20 @@ def _explain_error(server: str, action: str, error: ApiError) -> str:
     return f"{server}: {error.message}"
 
 
-async def _save(access: Access, file: str, excluded: frozenset[Resource]) -> Snapshot:
+async def _save(access: Access, file: str, excluded: frozenset[Resource], *, with_secrets: bool) -> Snapshot:
     with files.open_writer(file) as writer:
-        snapshot = await _read_cluster(access, excluded)
+        snapshot = await _read_cluster(access, excluded, with_secrets=with_secrets)
         writer.write(snapshot.header)
         for line in snapshot.lines:
             writer.write_json(line)
     return snapshot
 
 
-async def _read_cluster(access: Access, excluded: frozenset[Resource]) -> Snapshot:
+async def _read_cluster(access: Access, excluded: frozenset[Resource], *, with_secrets: bool) -> Snapshot:
     async with HttpClient(access, timeout=None) as client:
         for _ in range(MAX_ATTEMPTS):
             with suppress(RevisionExpiredError), show_percent_bar("percent of all types") as progress:
-                return await SnapshotSaver(client, excluded).read(progress)
+                return await SnapshotSaver(client, excluded, with_secrets=with_secrets).read(progress)
     raise CommandError(f"{access.server} compacted its history during the save; try again when it is less busy")
 
 
@@ -80,6 +81,11 @@ async def _load(access: Access, objects: SnapshotContents, options: LoadOptions)
 def _report_saved(saved: Snapshot, file: str) -> None:
     for warning in saved.left_out:
         print_stderr(f"kube32-sim: {warning}")
+    if saved.hidden_secrets:
+        print_stderr(
+            f"kube32-sim: the values of Secrets are hidden in {pluralize(saved.hidden_secrets, 'object')}, "
+            "because the server is not a simulator; to save them too, pass --with-secrets"
+        )
     destination = "" if file == files.STDIO else f" in {file}"
     print_stderr(f"{pluralize(len(saved.lines), 'object')} as of {saved.header['spec']['time']} saved{destination}")
 

@@ -83,6 +83,8 @@ async def load(
         raise CommandError("\n".join(lines))
     status = response["status"]
     notes = [*objects.losses, *objects.left_out, *(status.get("notes") or ())]
+    if objects.header.get("hiddenSecrets"):
+        notes.append("the Secrets have placeholders for values, because the snapshot was saved without --with-secrets")
     return LoadResult(status.get("loaded", 0), status.get("replaced", 0), notes)
 
 

@@ -1,7 +1,8 @@
-"""Read all objects of a simulated or real cluster at one revision.
+"""Read all objects of a simulated or real cluster, with discovery and paginated lists.
 
-Only standard API calls are used: discovery, and paginated lists at an exact resourceVersion. The header states the
-number of objects, so that a load can tell whether the file has lost some.
+A simulator is read at one revision. Another server may keep its resources in several etcds, whose revisions are
+unrelated, so each of its resources is read at its own. The header states the number of objects, so that a load can tell
+whether the file has lost some.
 """
 
 from __future__ import annotations
@@ -21,6 +22,7 @@ from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis import sim
 from kube32_sim.client import CLOCKS, ENDPOINT_SLICES, ENDPOINTS, Resource, UnreachableError
 from kube32_sim.client.http import build_path
+from kube32_sim.features.snapshot.secret_values import hide_secrets_in
 from kube32_sim.options.profiles import choose_profile
 from kube32_sim.version import SIM_VERSION_SUFFIX
 
@@ -52,6 +54,11 @@ class Snapshot:
         """Messages that name what could not be read."""
         return list(self.header["spec"].get("leftOut", ()))
 
+    @property
+    def hidden_secrets(self) -> int:
+        """The number of objects in which the values of Secrets were hidden."""
+        return int(self.header["spec"].get("hiddenSecrets", 0))
+
 
 @dataclass(frozen=True, slots=True)
 class DiscoveredResource:
@@ -74,10 +81,17 @@ class RevisionExpiredError(Exception):
 
 
 class SnapshotSaver:
-    """Reader of all objects in a cluster, except those of the `excluded` resources. Use it only once."""
+    """Reader of all objects in a cluster, except those of the `excluded` resources. Use it only once.
 
-    def __init__(self, client: RestClient, excluded: frozenset[Resource] = frozenset()) -> None:
+    The values of a real cluster's Secrets are hidden, unless `with_secrets` is set.
+    """
+
+    def __init__(
+        self, client: RestClient, excluded: frozenset[Resource] = frozenset(), *, with_secrets: bool = False
+    ) -> None:
         self._client = client
+        self._with_secrets = with_secrets
+        self._hidden_secrets = 0
         self._excluded = excluded
         self._left_out: list[str] = []
 
@@ -90,33 +104,48 @@ class SnapshotSaver:
         if not isinstance(version, str):
             raise UnreachableError("GET /version: the response has no gitVersion; this is not a Kubernetes API server")
         served = await self._discover()
-        for versions in served.values():
-            if versions[0].resource in _COMPUTED_RESOURCES:
-                await self._get_page(versions[0], {"limit": "1"})
-        namespaces = await self._client.request("GET", "/api/v1/namespaces", {"limit": "1"})
-        revision = str(namespaces["metadata"]["resourceVersion"])
+        is_foreign = not version.endswith(SIM_VERSION_SUFFIX)
+        revision = None if is_foreign else await self._choose_revision(served)
+        encode = self._encode_without_secrets if is_foreign and not self._with_secrets else orjson.dumps
         clock = await self._get_clock(version)
         types = await self._choose_versions(served, revision)
         lines: list[bytes] = []
         for done, discovered in enumerate(types):
             progress(len(types), done)
-            lines += [orjson.dumps(obj) async for obj in self._iter_objects(discovered, revision)]
+            lines += [encode(obj) async for obj in self._iter_objects(discovered, revision)]
         spec = {
             "objects": len(lines),  # The reader looks for this first, before it parses the file.
             **_get_time_and_profile(clock),
             "server": version,
-            "resourceVersion": revision,
-            "foreign": SIM_VERSION_SUFFIX not in version,
+            **({} if revision is None else {"resourceVersion": revision}),
+            "foreign": is_foreign,
             "complete": not (self._excluded or self._left_out),
         }
         if self._left_out:
             spec["leftOut"] = self._left_out
+        if self._hidden_secrets:
+            spec["hiddenSecrets"] = self._hidden_secrets
         header: JsonObject = {"apiVersion": sim.API_VERSION, "kind": "Snapshot", "spec": spec}
         if options := get_annotations(clock or {"metadata": {}}).get(sim.PREVIEW_OPTIONS_ANNOTATION):
             header["metadata"] = {"annotations": {sim.PREVIEW_OPTIONS_ANNOTATION: options}}
         return Snapshot(header, lines)
 
-    async def _choose_versions(self, served: _ServedVersions, revision: str) -> list[DiscoveredResource]:
+    async def _choose_revision(self, served: _ServedVersions) -> str:
+        for versions in served.values():
+            if versions[0].resource in _COMPUTED_RESOURCES:
+                await self._get_page(versions[0], {"limit": "1"})
+        namespaces = await self._client.request("GET", "/api/v1/namespaces", {"limit": "1"})
+        return str(namespaces["metadata"]["resourceVersion"])
+
+    def _encode_without_secrets(self, obj: JsonObject) -> bytes:
+        line = orjson.dumps(obj)
+        if obj["kind"] != "ConfigMap" and b'"kind":"Secret"' not in line:
+            return line  # Searching the text is much faster than visiting every field.
+        hidden = hide_secrets_in(obj)
+        self._hidden_secrets += hidden != obj
+        return orjson.dumps(hidden)
+
+    async def _choose_versions(self, served: _ServedVersions, revision: str | None) -> list[DiscoveredResource]:
         """Return the resources in save order, each in its CRD's storage version or else in its preferred version."""
         chosen = {name: versions[0] for name, versions in served.items()}
         crds = [crd async for crd in self._iter_objects(chosen[CRDS], revision)] if CRDS in chosen else []
@@ -148,9 +177,11 @@ class SnapshotSaver:
                 raise
             return None
 
-    async def _iter_objects(self, discovered: DiscoveredResource, revision: str) -> AsyncIterator[JsonObject]:
-        """Yield a type's objects at `revision`. Raises RevisionExpiredError if it is compacted."""
-        query = {"limit": str(PAGE_SIZE), "resourceVersion": revision, "resourceVersionMatch": "Exact"}
+    async def _iter_objects(self, discovered: DiscoveredResource, revision: str | None) -> AsyncIterator[JsonObject]:
+        """Yield a type's objects at `revision`, or else the latest. Raises RevisionExpiredError if it is compacted."""
+        query = {"limit": str(PAGE_SIZE)}
+        if revision is not None:
+            query |= {"resourceVersion": revision, "resourceVersionMatch": "Exact"}
         type_meta = {"apiVersion": discovered.api_version, "kind": discovered.kind}
         while True:
             page = await self._get_page(discovered, query)

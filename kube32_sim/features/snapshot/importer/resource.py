@@ -277,10 +277,12 @@ class SnapshotResource:
     ) -> JsonObject:
         # The garbage collector must not delete the dependents of a configuration that was left out.
         lacks_webhooks = any(reason == WEBHOOK_URL_REASON for _, reason in session.skipped)
+        # A real cluster's resources are listed one after another, so an owner may be newer than the list of its kind.
+        is_foreign = bool(spec.get("foreign"))
         options = ImportOptions(
             policy,
-            complete=bool(spec.get("complete")) and not lacks_webhooks,
-            foreign=bool(spec.get("foreign")),
+            complete=bool(spec.get("complete")) and not lacks_webhooks and not is_foreign,
+            foreign=is_foreign,
             leave_nodes=bool(spec.get("leaveNodes")),
             dry_run=request.dry_run,
             simulated_nodes=self._simulated_nodes,

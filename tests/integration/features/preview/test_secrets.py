@@ -8,6 +8,7 @@ from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.client import SECRETS
 from kube32_sim.cluster.engine import Engine
+from kube32_sim.features.snapshot.secret_values import hide_values
 from tests.integration.features.preview.exports import running, write_export
 from tests.integration.features.preview.helpers import NODES, preview, quota
 from tests.support import objects
@@ -105,6 +106,10 @@ def test_value_in_a_manifest_is_known(failing_preview):
 def test_unchanged_immutable_secret_is_accepted(passing_preview):
     existing = secret(immutable=True, data={"P": ENCODED_PASSWORD, "Q": OTHER_VALUE})
     passing_preview([*NODES, existing], [secret(immutable=True, data={}, stringData={"P": PASSWORD})])
+
+
+def test_immutable_secret_whose_values_a_snapshot_has_hidden_is_accepted(passing_preview):
+    passing_preview([*NODES, hide_values(secret(immutable=True))], [secret(immutable=True)])
 
 
 def test_changed_immutable_secret_is_rejected(failing_preview):
