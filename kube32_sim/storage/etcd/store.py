@@ -28,6 +28,7 @@ from kube32_sim.apimachinery.util.tasks import cancel_and_wait
 from kube32_sim.storage.etcd import requests
 from kube32_sim.storage.etcd.cache import CommittedWrite, ObjectKey, PendingWrite, WatchCache
 from kube32_sim.storage.etcd.connection import EtcdConnection, TlsConfig, sleep
+from kube32_sim.storage.etcd.foreign_keys import find_foreign_key
 from kube32_sim.storage.etcd.guards import GuardScope, get_current_scope
 from kube32_sim.storage.etcd.keys import FORMAT_VERSION, ORIGIN, KeyLayout
 from kube32_sim.storage.etcd.requests import Message, Transaction
@@ -53,7 +54,6 @@ PAGE_SIZE = 500  # keys per request
 RECONNECT_TIMEOUT = 1.0  # seconds that a write waits for failover to another member
 REVISION_WAIT_TIMEOUT = 3.0  # seconds to wait for a revision that is not cached yet, as in kube-apiserver
 COMMIT_PROBE_INTERVAL = 1.0  # seconds
-KUBERNETES_KEY = b"/registry/namespaces/kube-system"  # exists in the etcd of a real cluster
 COMPACTION_INTERVAL = 300.0  # seconds, as in kube-apiserver
 
 
@@ -145,15 +145,14 @@ class EtcdStore(WatchCache):
         await self._etcd.close()
 
     async def _refuse_foreign_data(self) -> None:
-        """Raise StoreError if a new store would share its etcd with Kubernetes, or its prefix with other keys."""
-        first_key = requests.build_page_request(self.keys.root, self.keys.end, 0, 1)
-        kubernetes = requests.build_key_request(KUBERNETES_KEY)
-        kvs = [kv for request in (first_key, kubernetes) for kv in (await self._etcd.get_range(request)).kvs]
+        """Raise StoreError if a new store would share its etcd with another program, or its prefix with any keys."""
+        kvs = (await self._etcd.get_range(requests.build_page_request(self.keys.root, self.keys.end, 0, 1))).kvs
+        key = kvs[0].key.decode(errors="replace") if kvs else await find_foreign_key(self._etcd)
         # Read this key last, because a replica that starts at the same time writes it first.
-        if kvs and not (await self._etcd.get_range(requests.build_key_request(self.keys.format))).kvs:
+        if key and not (await self._etcd.get_range(requests.build_key_request(self.keys.format))).kvs:
             raise StoreError(
-                f"--store: etcd at {self._etcd.name} holds another program's data, such as the key "
-                f"{kvs[0].key.decode(errors='replace')}; use an etcd of its own for the simulator"
+                f"--store: etcd at {self._etcd.name} holds another program's data, such as the key {key}; "
+                "use an etcd of its own for the simulator"
             )
 
     async def _check_format(self) -> None:
@@ -195,7 +194,14 @@ class EtcdStore(WatchCache):
             revision = self.revision
             await sleep(period)
             try:
-                await self._etcd.compact(requests.build_compaction_request(revision))
+                if key := await find_foreign_key(self._etcd):
+                    log.warning(
+                        "not compacting etcd, because it holds another program's key %s; "
+                        "it will fill up unless you move that program or set etcd's --auto-compaction-retention",
+                        key,
+                    )
+                else:
+                    await self._etcd.compact(requests.build_compaction_request(revision))
             except StoreUnavailableError as error:
                 log.debug("etcd compaction failed: %s", error.message)
 

@@ -250,6 +250,17 @@ async def test_history_is_compacted_periodically(stores: Stores) -> None:
     assert store.list_events_since(MAPS, first), "local history is retained"
 
 
+async def test_history_of_another_program_is_not_compacted(
+    stores: Stores, other: EtcdStore, caplog: pytest.LogCaptureFixture
+) -> None:
+    first = await other._etcd.run_txn(requests.Transaction().put(b"/zoo/setting", b"old").message)
+    await other._etcd.run_txn(requests.Transaction().put(b"/zoo/setting", b"new").message)
+    await stores.open(compaction=0.05)
+    await eventually(lambda: "another program's key /zoo/setting" in caplog.text, "a compaction is skipped")
+    history = await other._etcd.get_range(requests.build_page_request(b"/zoo/", b"/zoo0", first.header.revision, 1))
+    assert history.kvs[0].value == b"old"
+
+
 async def test_watcher_detects_etcd_data_loss(store: EtcdStore, own_etcd: Etcd) -> None:
     for number in range(5):
         await create_map(store, str(number))

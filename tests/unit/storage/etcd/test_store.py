@@ -322,7 +322,16 @@ async def test_newer_storage_format_is_rejected_without_writes(stores: Stores, s
     assert store.revision - before <= 2, "the failed open must not write"
 
 
-@pytest.mark.parametrize("key", ["{prefix}-other/app/setting", "/registry/namespaces/kube-system"])
+@pytest.mark.parametrize(
+    "key",
+    [
+        "{prefix}-other/app/setting",
+        "/registry/namespaces/kube-system",
+        "/kubernetes.io/namespaces/kube-system",
+        "/app/format",
+        "setting",
+    ],
+)
 async def test_foreign_data_is_refused_without_writes(stores: Stores, store: EtcdStore, key: str) -> None:
     key = key.format(prefix=stores.prefix)
     await put_raw(store, key.encode(), b"x")
