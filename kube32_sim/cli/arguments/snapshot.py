@@ -79,7 +79,7 @@ def _add_load_action(actions: Commands) -> None:
         "--strict",
         action="store_true",
         help="Fail without loading anything if the file has lost objects since it was saved, a resource type is not "
-        "served, a field is unknown, an admission webhook has a URL, or a pin annotation or inline module is "
+        "served, a field is unknown, an admission webhook is external, or a pin annotation or inline module is "
         "malformed.",
     )
     load.add_argument(

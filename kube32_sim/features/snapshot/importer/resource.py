@@ -34,12 +34,12 @@ from kube32_sim.features.snapshot.importer.transaction import (
 )
 from kube32_sim.features.snapshot.importer.validation import (
     COMPUTED_REASON,
-    WEBHOOK_URL_REASON,
     ImportValidator,
     InvalidObjectError,
     SkippedObjectError,
     ValidatedObject,
 )
+from kube32_sim.features.snapshot.importer.webhooks import find_external_webhooks
 from kube32_sim.options import BASELINE, DEFAULT_LIMITS
 from kube32_sim.options.profiles import ProfileChoice
 from kube32_sim.storage.gc_pause import pause_gc
@@ -72,7 +72,7 @@ class _ImportSession:
     keys: set[tuple[GroupResource, str]] = field(default_factory=set)
     uids: set[str] = field(default_factory=set)
     skipped: Counter[tuple[str, str]] = field(default_factory=Counter)
-
+    lacks_webhooks: bool = False
     cancel_timer: Callable[[], object] = lambda: None
 
     @property
@@ -122,6 +122,13 @@ class _ImportSession:
             self.object_bytes += len(validated.raw) + (
                 _estimate_size(validated.encoded) if validated.encoded is not None else 0
             )
+
+    def leave_out_external_webhooks(self) -> None:
+        """Call this after the last part, because a webhook's Service can be in any of them."""
+        reasons = find_external_webhooks(self.objects)
+        self.skipped.update((obj.display_name, reasons[obj.line]) for obj in self.objects if obj.line in reasons)
+        self.objects = [obj for obj in self.objects if obj.line not in reasons]
+        self.lacks_webhooks = bool(reasons)
 
     def build_notes(self) -> list[str]:
         notes = [
@@ -207,6 +214,7 @@ class SnapshotResource:
         self._drop_session(name)
         if session.failed:
             raise errors.conflict(GROUP, PLURAL, name, "an earlier part was invalid; nothing was loaded")
+        session.leave_out_external_webhooks()
         unsupported = any(reason != COMPUTED_REASON for _, reason in session.skipped)
         validator = session.validator
         if spec.get("strict") and (unsupported or validator.unknown_fields or validator.malformed_annotations):
@@ -276,12 +284,12 @@ class SnapshotResource:
         time: float | None,
     ) -> JsonObject:
         # The garbage collector must not delete the dependents of a configuration that was left out.
-        lacks_webhooks = any(reason == WEBHOOK_URL_REASON for _, reason in session.skipped)
+        is_complete = bool(spec.get("complete")) and not session.lacks_webhooks
         # A real cluster's resources are listed one after another, so an owner may be newer than the list of its kind.
         is_foreign = bool(spec.get("foreign"))
         options = ImportOptions(
             policy,
-            complete=bool(spec.get("complete")) and not lacks_webhooks and not is_foreign,
+            complete=is_complete and not is_foreign,
             foreign=is_foreign,
             leave_nodes=bool(spec.get("leaveNodes")),
             dry_run=request.dry_run,

@@ -16,7 +16,7 @@ from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.errors import FieldError
 from kube32_sim.apimachinery.group_resources import BLOBS, CONTAINER_BEHAVIORS, CRDS
 from kube32_sim.apimachinery.leniency import run_validation
-from kube32_sim.apimachinery.meta import build_field_reader, get_nested, get_storage_key
+from kube32_sim.apimachinery.meta import build_field_reader, get_storage_key
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.serializer import field_validation, jsontext
 from kube32_sim.apimachinery.serializer.decode import DecodeError, decode_value
@@ -24,7 +24,6 @@ from kube32_sim.apimachinery.strategy import ObjectReader, WriteContext
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.validation.meta import validate_metadata
 from kube32_sim.apis import conversion
-from kube32_sim.apis.admissionregistration import ADMISSION_GROUP
 from kube32_sim.apis.apiextensions.decoding import decode_custom_resource
 from kube32_sim.apiserver.admission.plugins import board_annotations
 from kube32_sim.features.boards import workload_counts
@@ -72,10 +71,6 @@ class InvalidObjectError(Exception):
 
 
 COMPUTED_REASON = "this type is computed from Services and Pods"
-WEBHOOK_URL_REASON = (
-    "it has a webhook with a url, which would receive this cluster's requests; "
-    "if you want that, apply the configuration yourself"
-)
 
 
 class SkippedObjectError(Exception):
@@ -144,8 +139,6 @@ class ImportValidator:
             obj = resource_type.custom.to_storage(obj)
             metadata = obj["metadata"]
         self._check_invariants(obj, metadata, resource_type)
-        if resource_type.group == ADMISSION_GROUP and _has_webhook_url(obj):
-            raise SkippedObjectError(f"{kind} {metadata['name']}", WEBHOOK_URL_REASON)
         if resource_type.group_resource == CRDS:
             self._register_crd(obj)
         if resource_type.custom is not None:
@@ -250,10 +243,6 @@ class ImportValidator:
         for resource_type in build_resource_types(crd, CrdState(crd["metadata"]["name"])):
             self.custom[resource_type.group, resource_type.version, resource_type.kind] = resource_type
             self._types.pop((resource_type.api_version, resource_type.kind), None)
-
-
-def _has_webhook_url(configuration: JsonObject) -> bool:
-    return any(get_nested(webhook, "clientConfig.url") for webhook in configuration.get("webhooks") or ())
 
 
 def _parse_type_meta(value: Any) -> tuple[str, str]:

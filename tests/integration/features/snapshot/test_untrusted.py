@@ -30,6 +30,24 @@ async def test_only_webhook_configurations_with_a_url_are_left_out(cluster, kind
     ]
 
 
+@pytest.mark.parametrize(
+    ("spec", "is_loaded"),
+    [
+        ({"type": "ExternalName", "externalName": "localhost"}, False),
+        ({"ports": [{"port": 443}]}, False),
+        ({"ports": [{"port": 443}], "selector": {"app": "guard"}}, True),
+    ],
+)
+async def test_webhook_is_left_out_if_its_service_leads_out_of_the_cluster(spec, is_loaded):
+    service = objects.manifest("Service", "guard", spec=spec)
+    subset = {"addresses": [{"ip": "127.0.0.1"}], "ports": [{"port": 1}]}
+    endpoints = objects.manifest("Endpoints", "guard", subsets=[subset])
+    async with Engine(profile="kubernetes", nodes=0, clock="virtual") as cluster:
+        result = await load_objects(cluster, [webhook("guard"), service, endpoints])
+        assert bool((await cluster.client.list(VALIDATING)).items) == is_loaded
+    assert any("would receive this cluster's requests" in note for note in result.notes) != is_loaded
+
+
 async def test_strict_load_refuses_to_leave_out_a_webhook(cluster):
     with pytest.raises(CommandError, match="it has a webhook with a url"):
         await load_objects(cluster, [webhook("external", clientConfig=URL)], strict=True)
