@@ -25,7 +25,7 @@ REASONS = {
     "features/snapshot/importer/transaction.py": ["The first failure of a batch is raised afterward."],
     "storage/etcd/store.py": ["It is raised, unless the update has to be repeated with a newer object."],
     "testing/kind/plugin.py": ["The `kind` command fails with it."],
-    "testing/plugin.py": ["The report of a test that has already failed shows it."],
+    "testing/report_hooks.py": ["The report of a test that has already failed shows it."],
     # The clock has already reported the exception of a task.
     "apimachinery/util/tasks.py": ["It waits for cancelled tasks."],
     "features/preview/cluster_copy/running.py": ["It waits for the cancelled worker."],

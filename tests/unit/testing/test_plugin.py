@@ -9,7 +9,7 @@ from unittest.mock import Mock
 import pytest
 
 from kube32_sim.options import OptionError
-from kube32_sim.testing import ApiWarning, matching, plugin
+from kube32_sim.testing import ApiWarning, matching, plugin, report_hooks
 from kube32_sim.testing.options import build_options
 from tests.support.objects import named_pod
 
@@ -53,10 +53,10 @@ def test_api_warning_is_an_error_only_if_a_filter_names_it(request: pytest.Fixtu
     with warnings.catch_warnings(record=True) as shown:
         warnings.resetwarnings()
         warnings.simplefilter("error")
-        plugin._issue_warning(request.node, "first")
+        report_hooks._issue_warning(request.node, "first")
         warnings.simplefilter("error", ApiWarning)
         with pytest.raises(ApiWarning):
-            plugin._issue_warning(request.node, "second")
+            report_hooks._issue_warning(request.node, "second")
     assert [str(warning.message) for warning in shown] == ["first"]
 
 
