@@ -1,7 +1,7 @@
 """List every controller. `--controllers`, the profiles and the reference page are derived from `CONTROLLERS`.
 
 A factory imports its controller when it is called, because a cluster runs only one profile's controllers and never
-needs most of those that have triggers. Importing them all would add about 90 ms to every start.
+needs most of those that have triggers.
 """
 
 from __future__ import annotations

@@ -68,7 +68,6 @@ class SimResources:
 
     @cached_property
     def _snapshots(self) -> SnapshotResource:
-        # A late import saves about 10 ms for clusters that load no snapshot.
         from kube32_sim.features.snapshot.importer.resource import SnapshotResource
 
         return SnapshotResource(
@@ -85,7 +84,6 @@ class SimResources:
 
     @cached_property
     def _previews(self) -> PreviewResource:
-        # A late import saves about 90 ms for clusters that run no preview.
         from kube32_sim.features.preview.resource import PreviewResource
 
         return PreviewResource(
@@ -98,13 +96,11 @@ class SimResources:
         )
 
     def _create_preview_control_plane(self, spec: ControlPlaneSpec) -> ControlPlane:
-        # A late import saves about 40 ms for clusters that run no preview.
         from kube32_sim.cluster.preview import PreviewControlPlane
 
         return PreviewControlPlane(spec, self.options)
 
     async def _explain(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
-        # A late import saves about 10 ms for clusters that are not asked for explanations.
         from kube32_sim.features.why.explainer import Explainer
         from kube32_sim.features.why.resource import ExplanationResource
 

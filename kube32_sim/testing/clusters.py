@@ -94,7 +94,6 @@ def start_cluster(
     Raises:
         pytest.UsageError: An option is invalid, or the store cannot be opened.
     """
-    # A late import saves about 800 ms for pytest runs that start no cluster.
     from kube32_sim.cluster.python_api.handle import Cluster, Kube32, get_running_cluster
     from kube32_sim.storage.interface import StoreError
     from kube32_sim.testing.hints import replace_flags, reword_hints

@@ -2,8 +2,6 @@
 
 Every cluster has its own signing key, because copies and snapshots keep the UIDs that tokens refer to. A server with
 persistent storage also persists its key (see `cluster.credentials`).
-
-Functions import PyJWT and cryptography when they need them, which saves about 60 ms for clusters that use no tokens.
 """
 
 from __future__ import annotations

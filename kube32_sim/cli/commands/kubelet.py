@@ -51,7 +51,7 @@ def _build_kubelet_runner(parsed: argparse.Namespace) -> Work:
     servers = find_servers(parsed.server, parsed.kubeconfig, context=parsed.context)
 
     async def run_all_kubelets() -> None:
-        # This takes about 300 ms, so it waits until signals are handled.
+        # This import is slow, so it waits until signals are handled.
         from kube32_sim.kubelet.process import run_kubelets
 
         await run_kubelets(

@@ -666,7 +666,6 @@ class ClusterOperations:
             ValueError: An argument is invalid, the cluster requires no authentication, or the system cannot
                 isolate a network.
         """
-        # A late import saves about 2 ms for clusters without local programs.
         from kube32_sim.kubelet.runtime.local.rules import parse_rule
 
         match = {"image": image, "container": container, "namespace": namespace, "labelSelector": labels}

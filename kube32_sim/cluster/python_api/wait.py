@@ -389,7 +389,6 @@ class ConditionWaiter:
         lines += format_section("conditions", [format_condition(condition) for condition in get_conditions(obj)])
         pods = self._list_pods(obj)
         if self._target.resource in ROLLOUT_RESOURCES:
-            # A late import saves about 10 ms at startup, because this loads the controllers of both profiles.
             from kube32_sim.features.why import workloads
 
             nodes = self._engine.registry.store.list(NODES.group_resource)

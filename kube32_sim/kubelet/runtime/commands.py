@@ -1,7 +1,4 @@
-"""Find a container's command, and decide from the manifest alone whether the shell should try to run it.
-
-The shell takes several milliseconds to import, and many clusters never run a command, so it is imported on first use.
-"""
+"""Find a container's command, and decide from the manifest alone whether the shell should try to run it."""
 
 from __future__ import annotations
 

@@ -160,7 +160,6 @@ async def read_cluster(
     `displaces_pods` means that the question takes nodes away, so that any existing pod may have to be replaced.
     `strict` means that the preview is strict even if the server is not.
     """
-    # A late import saves about 300 ms for previews of files.
     from kube32_sim.client.http import HttpClient
 
     builder = StateBuilder()
@@ -334,7 +333,6 @@ def assume_pod_limits(state: ClusterState) -> ClusterState:
 
 def add_board_types(state: ClusterState, board_file: Path) -> ClusterState:
     """Add a file's board types to the state, and apply them to the nodes that are labeled with their names."""
-    # A late import saves about 10 ms for previews without boards.
     from kube32_sim.kubelet.node_types import load_node_types
 
     defined = {name: board for name, board in load_node_types(board_file).items() if board.definition}

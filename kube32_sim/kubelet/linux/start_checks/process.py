@@ -140,7 +140,6 @@ def _find_program(files: Filesystem, path: str) -> Entry:
 
 
 def _is_standard(name: str) -> bool:
-    # Importing the shell takes several milliseconds, and many clusters never run a command.
     from kube32_sim.shell import is_simulated_program
 
     return is_simulated_program(name)
