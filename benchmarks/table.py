@@ -41,8 +41,8 @@ def format_cells(measurement: Measurement) -> tuple[str, ...]:
     )
 
 
-def format_header(widths: Sequence[int]) -> str:
-    line = format_row(HEADERS, widths)
+def format_header(headers: Sequence[str], widths: Sequence[int]) -> str:
+    line = format_row(headers, widths)
     return f"{line}\n{format_row(['-' * width for width in widths], widths)}"
 
 
@@ -54,7 +54,7 @@ def format_table(measurements: Sequence[Measurement]) -> str:
     """Format the results as a Markdown table."""
     rows = [format_cells(measurement) for measurement in measurements]
     widths = [max(map(len, column)) for column in zip(HEADERS, *rows, strict=True)]
-    return "\n".join([format_header(widths), *(format_row(texts, widths) for texts in rows)])
+    return "\n".join([format_header(HEADERS, widths), *(format_row(texts, widths) for texts in rows)])
 
 
 def to_json(measurements: Sequence[Measurement]) -> bytes:
