@@ -97,6 +97,11 @@ class Kubelet:
         self._tasks: list[asyncio.Task[None]] = []
 
         self._platform = platform = select_platform(node_type, rules)
+        runtime = runtime or ContainerRuntime(clock, LogStore())
+        host_ip = node_type.host_ip or addresses.format_node_ip(addresses.compute_node_cidr_index(name))
+        self._pods = PodTable(
+            state, platform.create_ledger(), runtime, client, host_ip, platform.runtime_features, self._signal.set
+        )
         self._recorder = EventRecorder(client, clock, host=name)
         self._node = NodeStatusManager(
             client,
@@ -107,6 +112,7 @@ class Kubelet:
             state.node,
             state.power,
             self._signal.set,
+            self._pods.on_node_relabeled,
             heartbeat.lease_seconds,
             rules.node_ttl,
         )
@@ -115,11 +121,6 @@ class Kubelet:
             self._node, clock, heartbeat.report_interval, state.reports, self._signal.set, state.get_next_deadline
         )
 
-        runtime = runtime or ContainerRuntime(clock, LogStore())
-        host_ip = node_type.host_ip or addresses.format_node_ip(addresses.compute_node_cidr_index(name))
-        self._pods = PodTable(
-            state, platform.create_ledger(), runtime, client, host_ip, platform.runtime_features, self._signal.set
-        )
         self._context = context = NodeContext(name, client, clock, rules, state, self._node, self._pods, self._reboot)
         self._manager = PodManager(platform, context)
         self._retries = AdmissionRetries(runtime, self._signal.set)

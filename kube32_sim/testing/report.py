@@ -202,7 +202,7 @@ def _list_unmatched(engine: Engine, containers: Sequence[Container]) -> list[str
     images = [spec.get("image", "") for _, spec in containers]
     lines = []
     for behavior in engine.runtime.behaviors if containers else ():
-        if any(behavior.matches(pod, spec) for pod, spec in containers):
+        if any(behavior.matches(pod, spec, engine.runtime.get_node_labels(pod)) for pod, spec in containers):
             continue
         line = behavior.display_name
         if remedy := suggest_image_pattern(behavior.match, images):
@@ -215,7 +215,7 @@ def _describe_unused_runs(engine: Engine, launched: Iterable[Container]) -> Iter
     """Yield a hint for each behavior whose later `runs` seem to be meant for a launcher's next pod."""
     counts: Counter[tuple[str, str]] = Counter()
     for pod, spec in launched:
-        behavior = engine.runtime.behaviors.find(pod, spec)
+        behavior = engine.runtime.find_behavior(pod, spec)
         if behavior is not None and len(behavior.runs) > 1 and pod["spec"].get("restartPolicy") == "Never":
             counts[behavior.display_name, spec["name"]] += 1
     return (RUNS_HINT.format(count=count, behavior=name) for (name, _), count in counts.items() if count > 1)
@@ -250,7 +250,7 @@ def _describe_clock_difference(engine: Engine, requests: Iterable[ClientRequest]
 
 def _list_durations(engine: Engine, pod: JsonObject, spec: JsonObject) -> list[float]:
     """Return the seconds that a container's behavior gives to its runs, or else those that its command sleeps."""
-    behavior = engine.runtime.behaviors.find(pod, spec)
+    behavior = engine.runtime.find_behavior(pod, spec)
     described = [run.duration for run in behavior.runs if run.duration is not None] if behavior else []
     command = " ".join((*(spec.get("command") or ()), *(spec.get("args") or ())))
     return described or [float(seconds) for seconds in re.findall(r"\bsleep (\d+)\b", command)]

@@ -50,6 +50,8 @@ MATCH_ARGUMENTS = {
     "container": "container",
     "namespace": "namespace",
     "labels": "labelSelector",
+    "node": "node",
+    "node_labels": "nodeSelector",
 }
 """The field of `spec.match` for each argument of `set_behavior`."""
 
@@ -160,9 +162,9 @@ class ContainerBehavior(NamedTuple):
         """Whether the behavior also affects a container that started without it."""
         return bool(self.probes or self.exec or self.usage)
 
-    def matches(self, pod: JsonObject, container: JsonObject) -> bool:
-        """Return whether the behavior selects a container of a pod."""
-        return matches_container(self.match, pod, container)
+    def matches(self, pod: JsonObject, container: JsonObject, node_labels: Mapping[str, str]) -> bool:
+        """Return whether the behavior selects a container of a pod, whose node has `node_labels`."""
+        return matches_container(self.match, pod, container) and matches_node(self.match, pod, node_labels)
 
     def get_run(self, attempt: int) -> AttemptBehavior:
         """Return the entry of `runs` for an attempt, counted from 0. The last entry repeats."""
@@ -181,7 +183,7 @@ def format_call(method: str, match: Mapping[str, str]) -> str:
 
 
 def matches_container(match: Mapping[str, str], pod: JsonObject, container: JsonObject) -> bool:
-    """Return whether a valid `match` selects a container of a pod."""
+    """Return whether a valid `match` selects a container of a pod, on whichever node that runs."""
     metadata = pod["metadata"]
     if match.get("namespace") not in (None, "", metadata.get("namespace")):
         return False
@@ -193,6 +195,15 @@ def matches_container(match: Mapping[str, str], pod: JsonObject, container: Json
     if not all(fnmatchcase(value, match.get(field) or "*") for field, value in values.items()):
         return False
     return parse_label_selector(match.get("labelSelector") or "").matches(metadata.get("labels") or {})
+
+
+def matches_node(match: Mapping[str, str], pod: JsonObject, node_labels: Mapping[str, str]) -> bool:
+    """Return whether a valid `match` selects a pod's node. An unbound pod counts, because it may get such a node."""
+    node_name = pod["spec"].get("nodeName")
+    if not node_name:
+        return True
+    has_name = fnmatchcase(node_name, match.get("node") or "*")
+    return has_name and parse_label_selector(match.get("nodeSelector") or "").matches(node_labels)
 
 
 def parse_container_behavior(obj: JsonObject) -> ContainerBehavior:
@@ -298,10 +309,11 @@ def validate_match(match: JsonObject, path: str) -> Iterator[FieldError]:
     if namespace := match.get("namespace"):
         for problem in validate_dns1123_label(namespace):
             yield invalid_value(f"{path}.namespace", namespace, problem)
-    try:
-        parse_label_selector(match.get("labelSelector") or "")
-    except ApiError as error:
-        yield invalid_value(f"{path}.labelSelector", match["labelSelector"], error.message)
+    for field in ("labelSelector", "nodeSelector"):
+        try:
+            parse_label_selector(match.get(field) or "")
+        except ApiError as error:
+            yield invalid_value(f"{path}.{field}", match[field], error.message)
 
 
 def _validate_duration(path: str, value: str | int | None, *, allow_forever: bool = True) -> Iterator[FieldError]:
@@ -426,6 +438,8 @@ def build_definitions() -> dict[str, JsonObject]:
             "container": describe_string("Glob pattern for the container's name."),
             "namespace": describe_string("The pod's namespace."),
             "labelSelector": describe_string("Selector for the pod's labels, in kubectl's syntax."),
+            "node": describe_string("Glob pattern for the name of the pod's node."),
+            "nodeSelector": describe_string("Selector for the labels of the pod's node, in kubectl's syntax."),
         },
     )
     image_pull = describe_object(

@@ -63,6 +63,8 @@ class BehaviorFields(Run, total=False):
     container: str
     namespace: str
     labels: str
+    node: str
+    node_labels: str
     pull_duration: Duration
     pull_error: str
     user: int | str
@@ -77,7 +79,14 @@ class BehaviorFields(Run, total=False):
 
 _PULL_FIELDS = {"pull_duration": "duration", "pull_error": "error"}
 # Examples for the arguments that are easily mistaken for a list, a dict or a number.
-_EXAMPLES = {"command": "python app.py*", "labels": "app=etl", "cpu": "250m", "memory": "64Mi"}
+_EXAMPLES = {
+    "command": "python app.py*",
+    "labels": "app=etl",
+    "node": "edge-*",
+    "node_labels": "batch=old",
+    "cpu": "250m",
+    "memory": "64Mi",
+}
 _TYPE_NAMES = {
     str: "a string",
     int: "an integer",

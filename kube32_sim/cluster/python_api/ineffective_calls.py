@@ -20,7 +20,7 @@ from kube32_sim.apimachinery.group_resources import (
     SERVICES,
 )
 from kube32_sim.apimachinery.output.terminal import format_noun_and_names, suggest
-from kube32_sim.apis.sim.container_behaviors import ContainerBehavior, format_call, matches_container
+from kube32_sim.apis.sim.container_behaviors import ContainerBehavior, format_call, matches_container, matches_node
 from kube32_sim.client.references import DEFAULT_NAMESPACE, Reference
 from kube32_sim.cluster.engine import Engine
 from kube32_sim.cluster.python_api.behaviors import suggest_image_pattern, suggest_selector
@@ -89,9 +89,9 @@ class IneffectiveCalls:
         """Return whether a new behavior sets what a running container follows, or overrides one that did."""
         runtime = self._engine.runtime
         running = [(pod.pod, pod.get_container_spec(name)) for pod in runtime.pods.values() for name in pod.running]
-        selected = [(pod, spec) for pod, spec in running if runtime.behaviors.find(pod, spec) is behavior]
+        selected = [(pod, spec) for pod, spec in running if runtime.find_behavior(pod, spec) is behavior]
         followed = [each for each in (behavior, *earlier) if each.applies_while_running]
-        return any(each.matches(pod, spec) for each in followed for pod, spec in selected)
+        return any(each.matches(pod, spec, runtime.get_node_labels(pod)) for each in followed for pod, spec in selected)
 
     def track_rule(self, rule: LocalRule) -> None:
         """Expect a new rule to apply to a container before the test ends. It replaces those with the same match."""
@@ -162,8 +162,12 @@ class IneffectiveCalls:
         problem = f"{subject} affected no container"
         pods = [stored.get_object() for stored in self._engine.store.list(PODS)]
         containers = [(pod, spec) for pod in pods for spec, _ in iter_containers(pod)]
-        if any(matches_container(match, pod, spec) for pod, spec in containers):
+        selected = [pod for pod, spec in containers if matches_container(match, pod, spec)]
+        if any(matches_node(match, pod, self._engine.runtime.get_node_labels(pod)) for pod in selected):
             return f"{problem}: those that it matches had already started, never started, or followed another {noun}"
+        if selected:
+            nodes = format_noun_and_names("node", sorted({pod["spec"]["nodeName"] for pod in selected}))
+            return f"{problem}: it does not select {nodes}, where such containers run"
         if remedy := suggest_image_pattern(match, [spec.get("image", "") for _, spec in containers]):
             return f"{problem}: {remedy}"
         return f"{problem}: none that it matches started after the call{suggest_selector(match, containers)}"

@@ -597,6 +597,7 @@ class ClusterOperations:
                 latest call that matches a container wins.
             image, command, container: Glob patterns that select containers. By default, all containers match.
             namespace, labels: The pod's namespace, and a label selector such as `app=etl`.
+            node, node_labels: A glob pattern for the name of the pod's node, and a selector for that node's labels.
             script: A shell script that stands in for the container's program, and gets its arguments.
             duration: How long the container runs before it exits.
             exit_code, reason, message: The exit code, reason and message with which the container terminates.

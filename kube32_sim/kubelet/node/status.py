@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, format_rfc3339_micro, parse_time
 from kube32_sim.apimachinery.errors import ApiError, already_exists
-from kube32_sim.apimachinery.meta import strip_managed_fields
+from kube32_sim.apimachinery.meta import get_labels, strip_managed_fields
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, has_simulated_kubelet, is_node_ready
 from kube32_sim.apis.core.pod.requests import Amounts
@@ -41,7 +41,8 @@ class LastHeartbeats(NamedTuple):
 class NodeStatusManager:
     """Reads and writes one Node and its Lease. `heartbeats` decides when.
 
-    It calls `on_change` when a new status report is needed, or the Node has new instructions for the kubelet.
+    It calls `on_change` when a new status report is needed, or the Node has new instructions for the kubelet. It
+    calls `on_relabel` when the Node's labels change.
     """
 
     def __init__(
@@ -54,6 +55,7 @@ class NodeStatusManager:
         state: NodeState,
         power: PowerState,
         on_change: Callable[[], None],
+        on_relabel: Callable[[], None],
         lease_seconds: int,
         ttl: int | None,
     ) -> None:
@@ -66,6 +68,7 @@ class NodeStatusManager:
         self._clock = clock
         self._recorder = recorder
         self._on_change = on_change
+        self._on_relabel = on_relabel
         self._lease_seconds = lease_seconds
         self._ttl = ttl
         self._node_heartbeat: HeartbeatWriter | None = None
@@ -377,6 +380,8 @@ class NodeStatusManager:
         fault = self.fault
         if self._builder.get_instructions(node) != self._builder.get_instructions(self.node):
             self._on_change()
+        if self.node is not None and get_labels(node) != get_labels(self.node):
+            self._on_relabel()
         self._set_node(node)
         if not same_node:
             self._set_lease(None)

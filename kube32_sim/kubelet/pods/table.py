@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 
+from kube32_sim.apimachinery.meta import get_labels
 from kube32_sim.apis.core.pod.requests import Amounts
 from kube32_sim.client import Client
 from kube32_sim.kubelet.pods.ledger import ResourceLedger
@@ -38,7 +39,7 @@ class PodTable:
         self.ledger = ledger
         self._state = state
         self._wake = wake
-        self._node = NodeHandle(runtime, client, host_ip, features, self._wake_pod)
+        self._node = NodeHandle(runtime, client, host_ip, features, self._wake_pod, self._get_node_labels)
         self._workers: dict[PodKey, PodWorker] = {}
 
     def __iter__(self) -> Iterator[PodWorker]:
@@ -90,6 +91,16 @@ class PodTable:
         return self.ledger.compute_allocatable(
             entry.grant for entry in self._state.pods.values() if entry.grant is not None and entry.cached.running
         )
+
+    def on_node_relabeled(self) -> None:
+        """Sync the pods if other behaviors may now match them, because a behavior's probe results apply at once."""
+        if any(behavior.match.get("nodeSelector") for behavior in self._node.runtime.behaviors):
+            for worker in self:
+                self._wake_pod(worker.runtime)
+
+    def _get_node_labels(self) -> Mapping[str, str]:
+        node = self._state.node.node
+        return {} if node is None else get_labels(node)
 
     def _wake_pod(self, runtime: PodRuntime) -> None:
         worker = self._workers.get(runtime.key)

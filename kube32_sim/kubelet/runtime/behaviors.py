@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.container_behaviors import ContainerBehavior, parse_container_behavior
@@ -38,9 +38,9 @@ class BehaviorSet:
             behaviors[name] = parse_container_behavior(obj)
         self._set(behaviors)
 
-    def find(self, pod: JsonObject, container: JsonObject) -> ContainerBehavior | None:
+    def find(self, pod: JsonObject, container: JsonObject, node_labels: Mapping[str, str]) -> ContainerBehavior | None:
         """Return the first behavior, by name, that matches a container."""
-        return next((behavior for behavior in self._by_name.values() if behavior.matches(pod, container)), None)
+        return next((behavior for behavior in self if behavior.matches(pod, container, node_labels)), None)
 
     def find_by_container_id(self, container_id: str) -> ContainerBehavior | None:
         """Return the current version of the behavior with which an attempt started, if it still exists."""

@@ -59,7 +59,7 @@ class ContainerExecutor:
         return outcome
 
     def _ask_behavior(self, pod: JsonObject, spec: JsonObject, command: Sequence[str]) -> ExecResult | None:
-        behavior = self._runtime.behaviors.find(pod, spec)
+        behavior = self._runtime.find_behavior(pod, spec)
         answer = None if behavior is None else behavior.find_exec_answer(command)
         return None if answer is None else ExecResult(answer.stdout, answer.stderr, answer.exit_code)
 

@@ -129,8 +129,9 @@ def _explain(pod: JsonObject, status: JsonObject, runtime: ContainerRuntime) -> 
     else:
         # There is no record, because the container has not started or another kubelet started it.
         is_local = not container_id and runtime.find_local_rule(pod, spec, kind) is not None
-        behaviors = runtime.behaviors
-        behavior = behaviors.find_by_container_id(container_id) if container_id else behaviors.find(pod, spec)
+        behavior = (
+            runtime.behaviors.find_by_container_id(container_id) if container_id else runtime.find_behavior(pod, spec)
+        )
         if container_id and kind != "init" and is_imported(container_id):
             obstacle = sources.IMPORTED
         else:

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from math import inf
 from typing import TYPE_CHECKING
 
 from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.clock.timers import Callback, do_nothing
 from kube32_sim.apimachinery.clock.virtual import VirtualClock
-from kube32_sim.apimachinery.group_resources import CONFIG_MAPS, EVENTS, SECRETS, SERVICES
+from kube32_sim.apimachinery.group_resources import CONFIG_MAPS, EVENTS, NODES, SECRETS, SERVICES
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.warning_log import WarningLog
 from kube32_sim.apis.sim import GROUP
@@ -138,6 +138,15 @@ class ContainerRuntime:
     def is_frozen(self, pod: JsonObject) -> bool:
         """Return whether kubelets must leave a pod's status as it is. Only a preview freezes pods."""
         return False
+
+    def get_node_labels(self, pod: JsonObject) -> Mapping[str, str]:
+        """Return the labels of a pod's node. They are empty without a node, or if the store is in another process."""
+        node = None if self._store is None else self._store.get(NODES, pod["spec"].get("nodeName") or "")
+        return {} if node is None else node.labels
+
+    def find_behavior(self, pod: JsonObject, spec: JsonObject) -> ContainerBehavior | None:
+        """Return the behavior that a container would follow if it started now, according to the store."""
+        return self.behaviors.find(pod, spec, self.get_node_labels(pod))
 
     def find_local_rule(self, pod: JsonObject, spec: JsonObject, kind: ContainerKind) -> LocalRule | None:
         """Return the rule by which a container that starts now runs on the host, if any."""

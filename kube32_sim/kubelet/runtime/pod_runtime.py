@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from math import inf
 from typing import TYPE_CHECKING, NamedTuple, Protocol, get_args
 
@@ -109,6 +109,7 @@ class NodeHandle(NamedTuple):
     host_ip: str
     features: RuntimeFeatures
     wake: Callable[[PodRuntime], None]
+    get_labels: Callable[[], Mapping[str, str]]
 
 
 class PodRuntime:
@@ -296,7 +297,7 @@ class PodRuntime:
 
     def get_usage(self) -> PodUsage:
         """Return the CPU and memory usage of the running containers."""
-        return simulate_pod_usage(self.pod, self._node.runtime.behaviors)
+        return simulate_pod_usage(self.pod, self._node.runtime.behaviors, self._node.get_labels())
 
     def get_disk_usage(self) -> DiskUsage:
         """Return the size of scripts' files and of logs. The kubelet is woken when it changes, if the pod limits it."""
@@ -311,7 +312,7 @@ class PodRuntime:
         behaviors = self._node.runtime.behaviors
         if not behaviors:
             return None
-        behavior = behaviors.find(self.pod, self.get_container_spec(name))
+        behavior = behaviors.find(self.pod, self.get_container_spec(name), self._node.get_labels())
         if behavior is not None:
             has_effect = behavior.applies_while_running if name in self.running else behavior.applies_before_start
             if has_effect:
@@ -377,7 +378,7 @@ class PodRuntime:
             self.record.is_release_hook = unsimulated.is_release_hook(job or self.pod)
         if self.record.earlier_failures is None and runtime.behaviors:
             pod = self.pod
-            behaviors = (runtime.behaviors.find(pod, spec) for spec, _ in iter_containers(pod))
+            behaviors = (runtime.behaviors.find(pod, spec, self._node.get_labels()) for spec, _ in iter_containers(pod))
             if any(
                 behavior is not None and (len(behavior.runs) > 1 or behavior.setup_failures) for behavior in behaviors
             ):

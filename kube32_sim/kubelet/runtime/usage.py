@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
-from functools import partial
+from collections.abc import Callable, Iterable, Mapping
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.group_resources import CONTAINER_BEHAVIORS, NODES, PODS
-from kube32_sim.apimachinery.meta import get_annotations, get_name
+from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_name
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.core.node_state import has_simulated_kubelet, is_node_ready
 from kube32_sim.apis.kube32.memory import read_overhead
@@ -39,12 +38,14 @@ def simulate_usage(
     behaviors = _sort(stored.summarize(parse_container_behavior) for stored in store.list(CONTAINER_BEHAVIORS))
     if resource == PODS:
         node = store.get(NODES, obj["spec"].get("nodeName", ""))
-        is_reporting = node is not None and is_reporting_usage(node.get_object())
-        return simulate_pod_usage(obj, behaviors, firmware) if is_reporting else {}
+        if node is None or not is_reporting_usage(node.get_object()):
+            return {}
+        return simulate_pod_usage(obj, behaviors, node.labels, firmware)
     if not is_reporting_usage(obj):
         return {}
     pods = store.list_by_field(PODS, "spec.nodeName", get_name(obj))
-    containers = [usage for pod in pods for usage in simulate_pod_usage(pod.get_object(), behaviors, firmware).values()]
+    usages = (simulate_pod_usage(pod.get_object(), behaviors, get_labels(obj), firmware) for pod in pods)
+    containers = [container for usage in usages for container in usage.values()]
     return {
         get_name(obj): {name: sum(usage[name] for usage in containers) for name in _ANNOTATIONS} | _parse_overrides(obj)
     }
@@ -56,18 +57,22 @@ def is_reporting_usage(node: JsonObject) -> bool:
 
 
 def create_usage_reader(
-    objects: Iterable[JsonObject], *, only_declared: bool = False
+    objects: Iterable[JsonObject], labels_by_node: Mapping[str, Mapping[str, str]], *, only_declared: bool = False
 ) -> Callable[[JsonObject], PodUsage]:
-    """Return a pure function that gives a pod's usage, for as long as the ContainerBehaviors are `objects`.
+    """Return a pure function that gives a pod's usage, until the ContainerBehaviors `objects` or the labels change.
 
     With `only_declared`, the function returns nothing for a pod whose usage no annotation or behavior sets.
     """
     behaviors = _sort(map(parse_container_behavior, objects))
-    return partial(_read_declared_usage if only_declared else simulate_pod_usage, behaviors=behaviors)
+    read_usage = _read_declared_usage if only_declared else simulate_pod_usage
+    return lambda pod: read_usage(pod, behaviors, labels_by_node.get(pod["spec"].get("nodeName", ""), {}))
 
 
 def simulate_pod_usage(
-    pod: JsonObject, behaviors: Iterable[ContainerBehavior], firmware: Firmware = BASELINE
+    pod: JsonObject,
+    behaviors: Iterable[ContainerBehavior],
+    node_labels: Mapping[str, str],
+    firmware: Firmware = BASELINE,
 ) -> PodUsage:
     """Return the usage of a pod's running containers, regardless of the state of its node.
 
@@ -82,16 +87,19 @@ def simulate_pod_usage(
     overrides = _parse_overrides(pod)
     for container in (*spec["containers"], *spec.get("initContainers", ())):
         if container["name"] in running:
-            described = _find_described_usage(pod, container, behaviors)
+            described = _find_described_usage(pod, container, behaviors, node_labels)
             default = _compute_default_usage(pod, container, running[container["name"]], firmware)
             containers[container["name"]] = default | described | overrides
             overrides = dict.fromkeys(overrides, 0)  # The annotation is the pod's total, so count it only once.
     return containers
 
 
-def _read_declared_usage(pod: JsonObject, behaviors: Iterable[ContainerBehavior]) -> PodUsage:
-    is_described = any(_find_described_usage(pod, container, behaviors) for container in pod["spec"]["containers"])
-    return simulate_pod_usage(pod, behaviors) if is_described or _parse_overrides(pod) else {}
+def _read_declared_usage(
+    pod: JsonObject, behaviors: Iterable[ContainerBehavior], node_labels: Mapping[str, str]
+) -> PodUsage:
+    containers = pod["spec"]["containers"]
+    is_described = any(_find_described_usage(pod, container, behaviors, node_labels) for container in containers)
+    return simulate_pod_usage(pod, behaviors, node_labels) if is_described or _parse_overrides(pod) else {}
 
 
 def _sort(behaviors: Iterable[ContainerBehavior]) -> list[ContainerBehavior]:
@@ -99,9 +107,9 @@ def _sort(behaviors: Iterable[ContainerBehavior]) -> list[ContainerBehavior]:
 
 
 def _find_described_usage(
-    pod: JsonObject, container: JsonObject, behaviors: Iterable[ContainerBehavior]
+    pod: JsonObject, container: JsonObject, behaviors: Iterable[ContainerBehavior], node_labels: Mapping[str, str]
 ) -> dict[str, int]:
-    usage = next((behavior.usage for behavior in behaviors if behavior.matches(pod, container)), {})
+    usage = next((behavior.usage for behavior in behaviors if behavior.matches(pod, container, node_labels)), {})
     return {name: _parse_amount(name, text) for name, text in usage.items()}
 
 

@@ -41,7 +41,9 @@ def deleted(obj: dict[str, Any], grace: int = 30) -> dict[str, Any]:
 def advance(obj: dict[str, Any], state: PodState, now: float) -> AdvanceResult:
     """Advance a pod whose containers follow only its annotations and the defaults."""
     runtime = ContainerRuntime(VirtualClock(), LogStore())
-    node = NodeHandle(runtime, cast(Client, None), host_ip="", features=RuntimeFeatures(), wake=lambda _: None)
+    node = NodeHandle(
+        runtime, cast(Client, None), host_ip="", features=RuntimeFeatures(), wake=lambda _: None, get_labels=dict
+    )
     return pod_lifecycle.advance(obj, state, PodRuntime(node, CachedPod(obj)), now)
 
 

@@ -5,7 +5,7 @@ Follows `pkg/controller/podautoscaler/horizontal.go` of Kubernetes 1.36.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from kube32_controllers.common.util.pod_conditions import with_condition
@@ -23,7 +23,7 @@ from kube32_controllers.upstream.autoscaler.replicas import (
 )
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.apimachinery.errors import ApiError, qualify_resource
-from kube32_sim.apimachinery.meta import get_name
+from kube32_sim.apimachinery.meta import get_labels, get_name, get_nested
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.selectors import LabelSelector, parse_label_selector
 from kube32_sim.apimachinery.types import JsonObject
@@ -51,6 +51,8 @@ from kube32_sim.client.runtime.controller import (
 )
 from kube32_sim.client.runtime.lister import prefetch_summaries
 from kube32_sim.storage.objects import StoredObject
+
+LabelsByNode = Mapping[str, Mapping[str, str]]
 
 COMPONENT = "horizontal-pod-autoscaler"
 KIND = "HorizontalPodAutoscaler"
@@ -143,21 +145,22 @@ class AutoscalerController(Controller):
     def __init__(
         self,
         table: ResourceTable,
-        create_usage_reader: Callable[[Sequence[JsonObject]], Callable[[JsonObject], PodUsage]],
+        create_usage_reader: Callable[[Sequence[JsonObject], LabelsByNode], Callable[[JsonObject], PodUsage]],
         is_reporting: Callable[[JsonObject], bool],
         *,
         reacts_at_once: bool = False,
     ) -> None:
         """Create the controller.
 
-        `create_usage_reader` takes the ContainerBehaviors, and returns a pure function that gives a pod's usage. That
-        usage counts only if `is_reporting` is true for the pod's node. With `reacts_at_once`, a new or changed
-        autoscaler does not wait for its next period.
+        `create_usage_reader` takes the ContainerBehaviors and the nodes' labels, and returns a pure function that gives
+        a pod's usage. That usage counts only if `is_reporting` is true for the pod's node. With `reacts_at_once`, a new
+        or changed autoscaler does not wait for its next period.
         """
         self._table = table
         self._create_usage_reader = create_usage_reader
         self._behaviors: Sequence[JsonObject] = []
-        self._read_usage = create_usage_reader(self._behaviors)
+        self._labels_by_node: LabelsByNode = {}
+        self._read_usage = create_usage_reader(self._behaviors, self._labels_by_node)
         self._is_reporting = is_reporting
         self._reacts_at_once = reacts_at_once
         self._latest: dict[str, AutoscalerEvaluation] = {}
@@ -186,11 +189,14 @@ class AutoscalerController(Controller):
         return prefetch_summaries(pods, self._get_usage_reader(lister), summarize_pod)
 
     def _get_usage_reader(self, lister: Lister) -> Callable[[JsonObject], PodUsage]:
-        # Pods cache their usage under the function that computed it, so replace that only when behaviors change.
+        # Pods cache their usage under the function that computed it, so replace that only when its inputs change.
         behaviors = lister.list(CONTAINER_BEHAVIORS)
-        if behaviors != self._behaviors:
+        selects_nodes = any(get_nested(behavior, "spec.match.nodeSelector") for behavior in behaviors)
+        labels_by_node = {get_name(node): get_labels(node) for node in lister.list(NODES)} if selects_nodes else {}
+        if behaviors != self._behaviors or labels_by_node != self._labels_by_node:
             self._behaviors = behaviors
-            self._read_usage = self._create_usage_reader(behaviors)
+            self._labels_by_node = labels_by_node
+            self._read_usage = self._create_usage_reader(behaviors, labels_by_node)
         return self._read_usage
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:

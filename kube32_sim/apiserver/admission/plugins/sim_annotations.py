@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Any
 
 from kube32_sim.apimachinery.group_resources import NODES, PODS
-from kube32_sim.apimachinery.meta import get_annotations
+from kube32_sim.apimachinery.meta import get_annotations, get_labels
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim import GROUP
@@ -58,9 +58,11 @@ def collect_completion_warnings(pod: JsonObject, context: WriteContext, config: 
     if metadata.get("ownerReferences") or is_job_or_hook_pod(metadata) or RUN_SECONDS in get_annotations(pod):
         return []
     behaviors = [parse_container_behavior(obj) for obj in context.cluster.list((GROUP, PLURAL))]
+    node = context.cluster.get(NODES, "", spec["nodeName"]) if spec.get("nodeName") else None
+    node_labels = {} if node is None else get_labels(node)
 
     def find_behavior(container: JsonObject) -> ContainerBehavior | None:
-        return next((behavior for behavior in behaviors if behavior.matches(pod, container)), None)
+        return next((behavior for behavior in behaviors if behavior.matches(pod, container, node_labels)), None)
 
     containers = spec.get("containers") or ()
     found = map(find_behavior, (*(spec.get("initContainers") or ()), *containers))

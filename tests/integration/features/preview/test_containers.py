@@ -70,3 +70,30 @@ def test_unchanged_pod_that_is_not_ready_is_warned_about(passing_preview):
     status = {"phase": "Running", "conditions": [{"type": "Ready", "status": "False"}]}
     err = passing_preview([*MACHINES, {**named_pod("p", nodeName="a"), "status": status}], [named_pod("p")])
     assert "Pod/p keeps pods that are not ready" in err
+
+
+def fleet_with_a_failing_batch(match):
+    machines = [machine(f"n{index:02}", {"batch": "old" if index == 39 else "new"}) for index in range(40)]
+    spec = {"match": match, "runs": [{"exitCode": 1}]}
+    return [*machines, named("sim.kube32.io/v1alpha1", "ContainerBehavior", "b", spec=spec)]
+
+
+@pytest.mark.parametrize("match", [{"node": "*39"}, {"nodeSelector": "batch=old"}], ids=str)
+def test_daemon_set_that_fails_on_the_last_of_many_nodes_is_reported(preview_files, match):
+    agent = objects.with_kind("DaemonSet", objects.workload("agent"))
+    result = preview_files(fleet_with_a_failing_batch(match), [agent])
+    assert result.exit_code == 1
+    assert "1 of 40 pods would not" in result.stderr
+
+
+def test_script_that_fails_on_the_last_of_many_nodes_is_reported(preview_files):
+    *machines, failing = fleet_with_a_failing_batch({"node": "*39"})
+    failing["spec"] |= {"runs": [], "script": "sleep 20; exit 1"}
+    result = preview_files([*machines, failing], [objects.with_kind("DaemonSet", objects.workload("agent"))])
+    assert result.exit_code == 1
+    assert 'DaemonSet/agent: container "c" would exit with code 1 and keep restarting (in agent-' in result.stderr
+
+
+def test_how_many_says_that_it_does_not_check_behaviors_that_select_nodes(preview_files):
+    result = preview_files(fleet_with_a_failing_batch({"node": "*39"}), [web(1)], "--how-many")
+    assert "the ContainerBehaviors that select nodes" in result.stderr

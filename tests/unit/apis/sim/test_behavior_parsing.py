@@ -43,8 +43,8 @@ def test_setup_failure_is_not_an_attempt_and_lasts_forever_if_it_is_last() -> No
 def test_every_field_of_match_must_match(field: str) -> None:
     match = {"image": "etl:*", "container": "c", "command": "run -v", "namespace": "ns", "labelSelector": "a=b"}
     target = pod(namespace="ns", labels={"a": "b"}), container(image="etl:1", command=["run"], args=["-v"])
-    assert parse(match=match).matches(*target)
-    assert not parse(match=match | {field: "other"}).matches(*target)
+    assert parse(match=match).matches(*target, node_labels={})
+    assert not parse(match=match | {field: "other"}).matches(*target, node_labels={})
 
 
 @pytest.mark.parametrize(

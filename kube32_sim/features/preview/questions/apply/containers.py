@@ -8,17 +8,18 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import chain
 from typing import NamedTuple
 
-from kube32_sim.apimachinery.group_resources import PODS
+from kube32_sim.apimachinery.group_resources import NODES, PODS
 from kube32_sim.apimachinery.meta import get_namespaced_name, get_nested
 from kube32_sim.apimachinery.output.terminal import format_names
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apis.core.pod.state import is_ready, list_container_statuses
 from kube32_sim.apis.sim.annotations import is_job_or_hook_pod
+from kube32_sim.apis.sim.container_behaviors import matches_node, parse_container_behavior
 from kube32_sim.client import CONTAINER_BEHAVIORS
 from kube32_sim.features.preview.cluster_copy.change_log import find_workload
 from kube32_sim.features.preview.cluster_copy.gaps import MAX_RESTARTS
@@ -114,6 +115,13 @@ def runs_script(cluster: ClusterCopy, spec: JsonObject) -> bool:
     return _runs_shell(cluster, spec) or any("$(" in word or is_mounted for word, is_mounted in words)
 
 
+def list_node_matches(cluster: ClusterCopy) -> list[Mapping[str, str]]:
+    """Return the `match` of each ContainerBehavior that applies only on some nodes."""
+    behaviors = cluster.store.list(CONTAINER_BEHAVIORS.group_resource)
+    matches = (stored.summarize(parse_container_behavior).match for stored in behaviors)
+    return [match for match in matches if match.get("node") or match.get("nodeSelector")]
+
+
 def _runs_shell(cluster: ClusterCopy, spec: JsonObject) -> bool:
     """Return whether a pod runs a shell or a script file, or may get its behavior from a ContainerBehavior."""
     has_behaviors = cluster.store.count(CONTAINER_BEHAVIORS.group_resource) > 0
@@ -130,7 +138,23 @@ def _iter_command_words(spec: JsonObject) -> Iterator[tuple[str, bool]]:
 
 
 def _select_distinct_pods(cluster: ClusterCopy, pods: Sequence[StoredObject]) -> list[str]:
-    """Return the key of one pod for each way in which the scripts of a workload's pods can run."""
+    """Return the key of one pod for each way in which a workload's pods can run.
+
+    Those that differ in their behaviors come first, because the caller may cut the list short.
+    """
+    store = cluster.store
+    matches = list_node_matches(cluster)
+    by_matches: dict[tuple[bool, ...], list[StoredObject]] = defaultdict(list)
+    for pod in pods:
+        node = store.get(NODES, pod.get_field_value("spec.nodeName"))
+        node_labels = {} if node is None else node.labels
+        by_matches[tuple(matches_node(match, pod.get_object(), node_labels) for match in matches)].append(pod)
+    groups = [_select_distinct_scripts(cluster, group) for group in by_matches.values()]
+    return [keys[0] for keys in groups] + [key for keys in groups for key in keys[1:]]
+
+
+def _select_distinct_scripts(cluster: ClusterCopy, pods: Sequence[StoredObject]) -> list[str]:
+    """Return the key of one pod for each way in which the scripts of pods with the same behaviors can run."""
     first = pods[0].get_object()
     spec = first["spec"]
     if not runs_script(cluster, spec):

@@ -20,7 +20,11 @@ from kube32_sim.features.preview.cluster_copy.pod_roles import is_driver_pod
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.cluster_copy.stand_ins import get_scale_target, list_autoscalers
 from kube32_sim.features.preview.output.warnings import format_warnings
-from kube32_sim.features.preview.questions.apply.containers import find_container_problems, runs_script
+from kube32_sim.features.preview.questions.apply.containers import (
+    find_container_problems,
+    list_node_matches,
+    runs_script,
+)
 from kube32_sim.features.preview.questions.apply.manifests import Applier, is_workload, list_hook_events
 from kube32_sim.features.preview.questions.apply.placements import report_moved_victims, report_reasons
 from kube32_sim.features.preview.questions.apply.prediction import count_requested_pods, predict
@@ -70,6 +74,9 @@ class CapacityAnalysis:
             PreviewError: A manifest is rejected or creates no pods, or `counts` is invalid.
         """
         self._warn_about_autoscalers(manifests)
+        if list_node_matches(self._cluster):
+            subject = "the ContainerBehaviors that select nodes"
+            self._warnings.add(Kind.NOT_CHECKED, subject, reason="the count is only about room")
         # An autoscaler would change the number of pods. kube32 has none, and its server must get to say so.
         skipped = ("HorizontalPodAutoscaler",) if self._cluster.is_upstream else ()
         manifests = [item for item in manifests if not list_hook_events(item) and item.kind not in skipped]
