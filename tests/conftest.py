@@ -17,7 +17,6 @@ import pytest_asyncio
 from hypothesis import HealthCheck, given, settings, strategies
 
 from kube32_sim.storage import gc_pause
-from kube32_sim.testing.environment import build_proxy_exemption, has_proxy
 from tests.support import programs
 from tests.support.commands import run_cli  # noqa: F401 - a fixture
 from tests.support.cpu_times import (  # noqa: F401 - hooks
@@ -46,8 +45,7 @@ settings.register_profile(
 )
 settings.register_profile("quick", settings.get_profile("reproducible"), max_examples=20)
 settings.load_profile("reproducible")
-if has_proxy(os.environ):  # Most tests reach their servers without the plugin's fixtures, which would do this.
-    os.environ.update(build_proxy_exemption(os.environ))
+programs.reserve_proxies_for_installers()
 os.environ.setdefault("GOGC", "400")  # With Go's default, each kubectl command takes a quarter more CPU time.
 os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")  # Its idle threads spin in each process that imports NumPy.
 

@@ -351,6 +351,11 @@ def request_entity_too_large(message: str, limit: str = "") -> ApiError:
     return error
 
 
+def is_server_failure(code: int) -> bool:
+    """Return whether an HTTP status says that the server could not answer, rather than that the answer is no."""
+    return code == 429 or code >= 500
+
+
 def too_many_requests(message: str, retry_after: int = 1, limit: str = "") -> ApiError:
     """Return a 429 that asks the client to retry in `retry_after` seconds. `limit` names the limit, for the log."""
     headers = [("Retry-After", str(retry_after))]

@@ -12,11 +12,12 @@ import asyncio
 import base64
 import io
 import logging
+import os
 import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import replace
-from functools import partial
+from functools import cached_property, partial
 from typing import Any, Self
 from urllib.parse import quote
 from weakref import WeakSet
@@ -32,12 +33,14 @@ from kube32_sim.apimachinery.inputs.text import InputError
 from kube32_sim.apimachinery.serializer.negotiation import JSON
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.hosts import describe_socket_error
+from kube32_sim.apimachinery.util.retry_after import send_with_retries
 from kube32_sim.apimachinery.util.warning_headers import parse_warning_headers
 from kube32_sim.apis.sim import GROUP
 from kube32_sim.apis.sim import VERSION as SIM_API_VERSION
 from kube32_sim.client import PATCHES, ListResult, Resource, UnreachableError, WatchEvent
 from kube32_sim.client.exec_credentials import Credential, ExecPluginError
 from kube32_sim.client.kubeconfig import Access, KubeconfigError
+from kube32_sim.client.proxies import find_proxy
 from kube32_sim.version import SIM_VERSION_SUFFIX, VERSION
 
 log = logging.getLogger(__name__)
@@ -82,6 +85,7 @@ class HttpClient:
 
     Args:
         timeout: Seconds to wait for each response, or None for no limit.
+        retry_reads: Repeat a GET as client-go does. Turn it off if the caller has its own backoff.
         log_reachability: Log when the server becomes unreachable and when it recovers.
         program: The name in the User-Agent header, which becomes the field manager.
         warn: Receives the text of each Warning header.
@@ -94,6 +98,7 @@ class HttpClient:
         access: Access,
         *,
         timeout: float | None = 60,
+        retry_reads: bool = True,
         log_reachability: bool = False,
         program: str = "kube32-sim",
         warn: Callable[[str], None] = lambda text: None,
@@ -107,17 +112,20 @@ class HttpClient:
         self._access = access
         self._plugin_tls: dict[bytes, ssl.SSLContext] = {}
         self._timeout = timeout
+        self._retry_reads = retry_reads
         self._watches: set[aiohttp.ClientResponse] = set()
         self._log_reachability = log_reachability
         self._outage_errors: set[type[Exception]] = set()  # the kinds that were logged since the last response
         # A strict simulator reports a board's version to clients that it does not recognize as ours, and we would
         # then refuse to write to it. A proxy may replace the User-Agent, so a second header identifies this client too.
         headers = {"User-Agent": f"{program}/{VERSION} (kube32-sim)", "Sim-Kube32-Client": program, "Accept": JSON}
+        # These are not among the session's headers, because aiohttp would also send those to a proxy, in plain text.
+        self._auth_headers: dict[str, str] = {}
         if access.token:
-            headers["Authorization"] = f"Bearer {access.token}"
+            self._auth_headers["Authorization"] = f"Bearer {access.token}"
         elif access.username:
             credentials = base64.b64encode(f"{access.username}:{access.password}".encode()).decode()
-            headers["Authorization"] = f"Basic {credentials}"
+            self._auth_headers["Authorization"] = f"Basic {credentials}"
         self._server_name = access.server_name or None
         tls = _create_ssl_context(access) if self._base.startswith("https:") else True
         self._session = aiohttp.ClientSession(
@@ -139,6 +147,10 @@ class HttpClient:
     @property
     def url(self) -> str:
         return self._base
+
+    @cached_property
+    def _proxy(self) -> str | None:
+        return find_proxy(self._base, os.environ)
 
     def close_watches(self) -> None:
         """Close all open watches, as if their connections had broken."""
@@ -274,37 +286,55 @@ class HttpClient:
         media: str = JSON,
         timeout: aiohttp.ClientTimeout | None = None,
     ) -> aiohttp.ClientResponse:
-        request = partial(
-            self._session.request,
-            method,
-            self._base + path,
-            params=query,
-            timeout=timeout or self._session.timeout,
-            allow_redirects=False,
-            server_hostname=self._server_name,
-        )
-        plugin = self._access.exec_plugin
-        credential = None
+        send = partial(self._send_authenticated, method, path, query, body, media, timeout or self._session.timeout)
         try:
-            for may_retry in (True, False):
-                headers = {} if body is None else {"Content-Type": media}
-                if plugin is not None:
-                    async with asyncio.timeout(self._timeout):
-                        credential = await plugin.get_credential()
-                    if credential.token:
-                        headers["Authorization"] = f"Bearer {credential.token}"
-                data = None if body is None else _to_payload(body)
-                response = await request(data=data, headers=headers, ssl=self._select_tls(credential))
-                if not (response.status == 401 and may_retry and plugin and credential):
-                    break
-                response.release()
-                plugin.invalidate(credential)
+            if method == "GET" and self._retry_reads:
+                response = await send_with_retries(send, is_read=True, max_wait=self._timeout)
+            else:
+                response = await send()
         except (aiohttp.ClientError, TimeoutError, OSError, ValueError, ExecPluginError) as error:
             self._log_unreachable(error)
             raise UnreachableError(f"{method} {self._base}{path}: {_describe_error(error)}") from error
         if self._outage_errors:
             self._outage_errors.clear()
             log.info("%s is reachable again", self._base)
+        return response
+
+    async def _send_authenticated(
+        self,
+        method: str,
+        path: str,
+        query: Mapping[str, str] | None,
+        body: JsonObject | None,
+        media: str,
+        timeout: aiohttp.ClientTimeout,
+    ) -> aiohttp.ClientResponse:
+        """Send a request, and send it once more if the server rejects an exec plugin's cached credential."""
+        plugin = self._access.exec_plugin
+        credential = None
+        for may_retry in (True, False):
+            headers = self._auth_headers | ({} if body is None else {"Content-Type": media})
+            if plugin is not None:
+                async with asyncio.timeout(self._timeout):
+                    credential = await plugin.get_credential()
+                if credential.token:
+                    headers["Authorization"] = f"Bearer {credential.token}"
+            response = await self._session.request(
+                method,
+                self._base + path,
+                params=query,
+                data=None if body is None else _to_payload(body),
+                headers=headers,
+                timeout=timeout,
+                allow_redirects=False,
+                proxy=self._proxy,
+                ssl=self._select_tls(credential),
+                server_hostname=self._server_name,
+            )
+            if not (response.status == 401 and may_retry and plugin and credential):
+                break
+            response.release()
+            plugin.invalidate(credential)
         return response
 
     async def _check_server(self) -> None:
@@ -362,6 +392,10 @@ def _to_payload(body: JsonObject) -> bytes | io.BytesIO:
 
 def _describe_error(error: Exception) -> str:
     """Describe a connection error without aiohttp's internal details."""
+    if isinstance(error, aiohttp.ClientHttpProxyError):
+        return f"the proxy responded with {error.status} {error.message}"
+    if isinstance(error, aiohttp.ClientProxyConnectionError):
+        return f"cannot connect to the proxy at {error.host}:{error.port}: {describe_socket_error(error.os_error)}"
     if isinstance(error, aiohttp.ClientConnectorError) and not isinstance(error, aiohttp.ClientSSLError):
         return describe_socket_error(error.os_error) or str(error)
     if isinstance(error, aiohttp.ServerDisconnectedError):
@@ -459,6 +493,8 @@ def _load_tls_settings(access: Access) -> ssl.SSLContext:
     context = ssl.create_default_context(cadata=authorities)
     # Strict checks, the default since Python 3.13, reject cluster CAs that kubectl accepts.
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    # As in Go, the CA may be an intermediate or the server's own certificate.
+    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     if access.insecure:
         context.check_hostname = False
         context.verify_mode = ssl.CERT_NONE

@@ -167,7 +167,11 @@ async def run_kubelets(
     runtime = ContainerRuntime(clock, LogStore())
     refusals: asyncio.Queue[ForeignServerError] = asyncio.Queue()
     create_client = partial(
-        HttpClient, program=PROGRAM, allow_real_cluster=allow_real_cluster, on_foreign_server=refusals.put_nowait
+        HttpClient,
+        retry_reads=False,
+        program=PROGRAM,
+        allow_real_cluster=allow_real_cluster,
+        on_foreign_server=refusals.put_nowait,
     )
     async with _connect(create_client, servers, clock, heartbeat_config) as client:
         kubelets = KubeletGroup(lambda _: client, clock, IdGenerator(), heartbeat_config, rules, runtime)

@@ -34,6 +34,18 @@ CONTROL_PLANE_DIRECTORY = "KUBE32_SIM_CONTROL_PLANE"
 OLDEST_SUITABLE_KUBECTL = 32
 NODE_PROJECT = CLONE / "tests" / "e2e" / "clients" / "node"
 _NOT_INSTALLED = "could not be installed from conda-forge"
+_INSTALLER_PREFIX = "KUBE32_SIM_INSTALLER_"
+
+
+def reserve_proxies_for_installers() -> None:
+    """Rename the proxy variables, so that no request of a test leaves the machine. pytest's workers inherit them."""
+    for name in list(os.environ):
+        if name.lower() in ("http_proxy", "https_proxy", "all_proxy"):
+            os.environ[_INSTALLER_PREFIX + name] = os.environ.pop(name)
+
+
+def _build_installer_environment() -> dict[str, str]:
+    return {name.removeprefix(_INSTALLER_PREFIX): value for name, value in os.environ.items()}
 
 
 class Program(conda_forge.CondaProgram):
@@ -110,7 +122,9 @@ def node() -> str:
     with FileLock(conda_forge.TOOLS / "lock"):
         if not stamp.exists() or stamp.read_bytes() != lock_file:
             npm = [executable, str(NODE.prefix / "bin" / "npm"), "ci", "--no-audit", "--no-fund", "--ignore-scripts"]
-            subprocess.run(npm, cwd=NODE_PROJECT, stdin=subprocess.DEVNULL, check=True)
+            subprocess.run(
+                npm, cwd=NODE_PROJECT, env=_build_installer_environment(), stdin=subprocess.DEVNULL, check=True
+            )
             stamp.write_bytes(lock_file)
     return executable
 
@@ -151,7 +165,9 @@ def _describe_remedy(program: Program) -> str:
 def _install_in_subprocess(program: Program) -> str | None:
     """Install a program and return the error, if any. The calling test may already be running an event loop."""
     command = [sys.executable, "-m", __name__, program.spec]
-    result = subprocess.run(command, cwd=CLONE, capture_output=True, text=True, check=False)
+    result = subprocess.run(
+        command, cwd=CLONE, env=_build_installer_environment(), capture_output=True, text=True, check=False
+    )
     return None if program.stamp.exists() else result.stderr or f"cannot install {program.spec}"
 
 

@@ -82,7 +82,8 @@ def _convert_errors(subject: str) -> Iterator[None]:
 
 
 def trust_certificates(context: ssl.SSLContext, data: bytes) -> None:
-    """Add certificates to those that a context trusts."""
+    """Add certificates to those that a context trusts. As in Go, each is trusted even if its issuer is not."""
+    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     context.load_verify_locations(cadata=load_certificates(data).decode())
 
 

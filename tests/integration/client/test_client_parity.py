@@ -52,7 +52,7 @@ async def client(cluster: Engine, request: pytest.FixtureRequest) -> AsyncIterat
     if request.param == "in process":
         yield cluster.client
         return
-    async with HttpClient(cluster.access) as over_http:
+    async with HttpClient(cluster.access, retry_reads=False) as over_http:
         yield over_http
 
 
@@ -280,7 +280,7 @@ async def test_both_clients_return_the_same_errors(cluster: Engine, failing: Fai
     await cluster.client.create(PODS, "default", pod("pod", spec={"nodeName": "n1"}))
     await cluster.client.create(REPLICA_SETS, "default", replica_set("set"))
     before = cluster.store.revision
-    async with HttpClient(cluster.access) as over_http:
+    async with HttpClient(cluster.access, retry_reads=False) as over_http:
         local, remote = await result_or_status(failing(cluster.client)), await result_or_status(failing(over_http))
     assert local["status"] == "Failure"
     assert {key: value for key, value in local.items() if value} == {
@@ -335,7 +335,7 @@ async def test_watch_rejects_invalid_resource_version(cluster: Engine, since: st
         async with client.watch(CONFIG_MAPS, "default", resource_version=since):
             raise AssertionError("the watch should have been rejected")
 
-    async with HttpClient(cluster.access) as over_http:
+    async with HttpClient(cluster.access, retry_reads=False) as over_http:
         assert await result_or_status(watch(cluster.client)) == await result_or_status(watch(over_http))
 
 

@@ -36,7 +36,9 @@ async def serve() -> AsyncIterator[Serve]:
         application.router.add_route("*", "/{path:.*}", handler)
         server = TestServer(application)
         await server.start_server()
-        client = HttpClient(Access(str(server.make_url("/")), token="secret"), allow_real_cluster=True)
+        client = HttpClient(
+            Access(str(server.make_url("/")), token="secret"), retry_reads=False, allow_real_cluster=True
+        )
         opened.extend((server, client))
         return client
 

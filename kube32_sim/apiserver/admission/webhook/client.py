@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import base64
-import binascii
 import posixpath
 import socket
 import ssl
@@ -23,6 +22,8 @@ import orjson
 from aiohttp.abc import AbstractResolver, ResolveResult
 
 from kube32_sim.apimachinery.group_resources import ENDPOINTS, PODS, SERVICES
+from kube32_sim.apimachinery.inputs.pem import trust_certificates
+from kube32_sim.apimachinery.inputs.text import InputError
 from kube32_sim.apimachinery.strategy import ObjectReader
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.dialers import Dialer, open_session
@@ -83,17 +84,16 @@ def _clean_path(path: str) -> str:
 def _create_ssl_context(bundle: str) -> ssl.SSLContext:
     """Create a TLS context that trusts a base64-encoded PEM bundle, or the system CAs if it is empty.
 
-    As in Go, every certificate in the bundle is a trust anchor, and only subject alternative names are checked.
+    As in Go, only subject alternative names are checked.
     """
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.hostname_checks_common_name = False
-    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     if not bundle:
         context.load_default_certs()
         return context
     try:
-        context.load_verify_locations(cadata=base64.b64decode(bundle).decode("ascii"))
-    except (binascii.Error, UnicodeDecodeError, ssl.SSLError, ValueError):
+        trust_certificates(context, base64.b64decode(bundle))
+    except (InputError, ssl.SSLError, ValueError):
         reason = "unable to load root certificates: unable to parse bytes as PEM block"
         raise WebhookUnreachableError(f"could not get REST client: {reason}") from None
     return context
@@ -294,7 +294,7 @@ class WebhookClient:
             async with (
                 self._open_session(client_config, target.context) as session,
                 asyncio.timeout(timeout),
-                await send_with_retries(partial(_post, session, url, data, target.context)) as response,
+                await send_with_retries(partial(_post, session, url, data, target.context), is_read=False) as response,
             ):
                 return response.status, await _read_limited_body(response)
         except (aiohttp.ClientError, TimeoutError, OSError, ValueError, WebhookUnreachableError) as error:

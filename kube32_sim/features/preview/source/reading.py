@@ -8,7 +8,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
-from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.errors import ApiError, is_server_failure
 from kube32_sim.apimachinery.group_resources import CRD_KIND
 from kube32_sim.apimachinery.meta import get_labels, get_nested
 from kube32_sim.apimachinery.types import JsonObject
@@ -198,11 +198,18 @@ async def read_cluster(
     )
 
 
+def _raise_unless_refused(error: ApiError, subject: str) -> None:
+    """Give up if a read failed for a passing reason, because an answer without those objects could be wrong."""
+    if error.code == 401 or is_server_failure(error.code):
+        raise ApiError(error.code, error.reason, f"{subject}: {error.message}") from error
+
+
 async def _discover_groups(client: HttpClient) -> dict[str, list[str]]:
     """Return the versions of each named API group, or `{}` if the server refuses to tell."""
     try:
         groups = (await client.request("GET", "/apis")).get("groups") or ()
-    except ApiError:
+    except ApiError as error:
+        _raise_unless_refused(error, "the API groups")
         return {}
     return {group["name"]: [item["version"] for item in group["versions"]] for group in groups}
 
@@ -241,6 +248,7 @@ async def _list_if_allowed(client: HttpClient, builder: StateBuilder, request: L
     try:
         builder.add_list(request, (await client.list(resource, request.namespace)).items)
     except ApiError as error:
+        _raise_unless_refused(error, resource.plural)
         if error.code != 404:
             builder.warnings.add(Kind.KIND_UNREADABLE, resource.plural, error=error.message)
         elif request.kind in BETA_KINDS and resource.version == "v1":
@@ -255,6 +263,7 @@ async def _discover_and_list(client: HttpClient, builder: StateBuilder, request:
     try:
         discovery = await client.request("GET", f"/apis/{group}/{version}" if group else f"/api/{version}")
     except ApiError as error:
+        _raise_unless_refused(error, f"the resources of {request.api_version}")
         if error.code != 404:
             builder.warnings.add(Kind.KIND_UNREADABLE, f"the resources of {request.api_version}", error=error.message)
         return
