@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Sequence
+from collections.abc import Callable, Container, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, NamedTuple, Protocol
+from typing import NamedTuple, Protocol
 
 from kube32_sim.apimachinery.options import DEFAULT_WRITE_OPTIONS, WriteOptions
 from kube32_sim.apimachinery.resources import ResourceType
@@ -13,8 +13,15 @@ from kube32_sim.apimachinery.users import ADMIN, User
 from kube32_sim.storage.interface import StoreWriteResult
 from kube32_sim.storage.objects import StoredObject
 
-if TYPE_CHECKING:
-    from aiohttp import web
+
+class HttpRequest(Protocol):
+    """The parts of an HTTP request that say who sent it, and by which address."""
+
+    @property
+    def remote(self) -> str | None: ...
+
+    @property
+    def headers(self) -> Mapping[str, str]: ...
 
 
 class WriteRules(NamedTuple):
@@ -51,7 +58,7 @@ class WriteRequest(NamedTuple):
     size: int = 0  # bytes of input that the write processes; the steps of a large write are offloaded
     warn: Callable[[Sequence[str]], None] = lambda warnings: None  # receives all warnings, even if the write fails
     time: str = ""  # when a deferred write was due, in RFC 3339; managedFields records it instead of the current time
-    http_request: web.BaseRequest | None = None  # None if the caller is in this process
+    http_request: HttpRequest | None = None  # None if the caller is in this process
 
     @property
     def key(self) -> str:

@@ -6,10 +6,9 @@ from dataclasses import dataclass, field
 from hmac import compare_digest
 from pathlib import Path
 
-from aiohttp import hdrs, web
-
 from kube32_sim.apimachinery.output.commands import Commands
 from kube32_sim.apimachinery.util.hosts import is_loopback, parse_host
+from kube32_sim.apiserver.registry.interfaces import HttpRequest
 from kube32_sim.client.kubeconfig import CONTEXT_NAME, Access
 
 
@@ -20,7 +19,7 @@ class ClusterAddress:
     access: Access = field(default_factory=lambda: Access(""))
     kubeconfig: Path | None = None
 
-    def build_commands(self, request: web.BaseRequest | None = None) -> Commands:
+    def build_commands(self, request: HttpRequest | None = None) -> Commands:
         """Return the builder for the sender of a request or, without one, for a caller in this process.
 
         - Without authentication, the URL is enough.
@@ -31,10 +30,10 @@ class ClusterAddress:
         scheme, _, authority = self.access.server.partition("://")
         is_local = has_owner_token = True
         if request is not None:
-            host = request.headers.get(hdrs.HOST, "")
+            host = request.headers.get("Host", "")
             # A proxy on this machine forwards remote readers too, but they have used another name.
             is_local = all(map(self._is_this_machine, (request.remote or "", parse_host(host))))
-            credentials = request.headers.get(hdrs.AUTHORIZATION, "").encode(errors="replace")
+            credentials = request.headers.get("Authorization", "").encode(errors="replace")
             has_owner_token = compare_digest(credentials, f"Bearer {self.access.token}".encode())
             authority = host if parse_host(host) else authority
         url = f"{scheme}://{authority}"
