@@ -8,6 +8,7 @@ from typing import NamedTuple
 from kube32_sim.kestrel.affinity import build_affinity_filter
 from kube32_sim.kestrel.bindings import Bindings, Pod, get_eviction_sort_key, get_reschedule_sort_key
 from kube32_sim.kestrel.models import Node, PodSpec
+from kube32_sim.kestrel.pending import PendingPods
 from kube32_sim.kestrel.policies import KESTREL, SchedulingPolicy
 from kube32_sim.kestrel.preemption import PreemptionEvaluator
 from kube32_sim.kestrel.selection import NodePicker
@@ -38,7 +39,7 @@ class Cluster:
         self.pods: dict[str, Pod] = {}
         self.log: list[str] = []
         self.evictions = 0
-        self._pending: dict[str, Pod] = {}
+        self._pending = PendingPods()
         self._binds = 0
         self._preemption = PreemptionEvaluator(self._bindings, self.picker)
 
@@ -48,10 +49,11 @@ class Cluster:
 
     def list_pending(self) -> list[Pod]:
         """Return the evicted pods that are waiting for a node, by priority and then age."""
-        return sorted(self._pending.values(), key=get_reschedule_sort_key)
+        return self._pending.list_in_order()
 
     def add_node(self, node: Node) -> None:
         self._bindings.add_node(node)
+        self._pending.record_freed_room(node)
 
     def submit(self, name: str, spec: PodSpec) -> SubmitResult | None:
         """Bind a new pod, preempting if necessary and allowed. Return None, changing nothing, if it cannot fit."""
@@ -72,19 +74,19 @@ class Cluster:
 
     def delete(self, pod: Pod) -> None:
         if pod.node is not None:
-            self._bindings.unbind(pod)
+            self._unbind(pod, pod.node)
         else:
-            del self._pending[pod.name]
+            self._pending.remove(pod)
         del self.pods[pod.name]
         self.log.append(f"delete {pod.name}")
 
     def retry_pending(self) -> list[tuple[str, str]]:
         """Try to schedule each pending pod without preemption, and return the new (pod, node) name pairs."""
         placed = []
-        for pod in self.list_pending():
+        for pod in self._pending.iter_attempts():
             node = self.find_best_node(pod)
             if node is not None:
-                del self._pending[pod.name]
+                self._pending.remove(pod)
                 self._bind(pod, node)
                 placed.append((pod.name, node.name))
         return placed
@@ -101,13 +103,19 @@ class Cluster:
             self._binds += 1
             pod.seq = self._binds
         self._bindings.bind(pod, node)
+        self._pending.record_change(pod)
         self.log.append(f"bind {pod.name} {node.name}")
+
+    def _unbind(self, pod: Pod, node: Node) -> None:
+        self._bindings.unbind(pod)
+        self._pending.record_change(pod)
+        self._pending.record_freed_room(node)
 
     def _preempt(self, pod: Pod, node: Node, victims: Iterable[Pod]) -> tuple[Pod, ...]:
         """Evict the victims, bind the pod, and reschedule the victims without preemption. Return the victims."""
         victims = sorted(victims, key=get_eviction_sort_key)
         for victim in victims:
-            self._bindings.unbind(victim)
+            self._unbind(victim, node)
             self.log.append(f"evict {victim.name} {node.name} for {pod.name}")
         self.evictions += len(victims)
         self._bind(pod, node)
@@ -116,6 +124,6 @@ class Cluster:
             if new_node is not None:
                 self._bind(victim, new_node)
             else:
-                self._pending[victim.name] = victim
+                self._pending.add(victim)
                 self.log.append(f"pending {victim.name}")
         return tuple(victims)
