@@ -30,6 +30,18 @@ def retry_pending_after_each_deletion(run: Run) -> None:
     check(results[-1], "no victim was placed")
 
 
+@case("kestrel-retry-mixed", 200, "nodes")
+def retry_pods_of_many_sizes(run: Run) -> None:
+    nodes = {"prefix": "n", "count": run.size, "cpu": 4000, "mem": 8192, "zones": 3}
+    pods = {"prefix": "p", "count": 10 * run.size, "cpu": 1200, "mem": 2048, "seed": 1, "priorities": [0, 10, 100]}
+    operations: list[list[object]] = [["bulk_nodes", nodes], ["bulk_submit", pods | {"groups": run.size}]]
+    for number in range(run.size):
+        operations += [["delete_pod", f"p-{number}"], ["retry_pending"]]
+    with run.timed():
+        results = kestrel.run(operations)
+    check(any(results[3::2]), "no victim was placed")
+
+
 @case("preview-survive", 15, "nodes")
 def count_replicas_that_survive_a_node(run: Run) -> None:
     with tempfile.TemporaryDirectory() as folder:

@@ -12,8 +12,8 @@ from benchmarks.growth.objects import build_pod, build_template, build_workload,
 
 @case("wait-delete", 30, "pods")
 def wait_for_deleted_pods(run: Run) -> None:
-    with run.cluster(nodes=2 + run.size // 4) as kube32:
-        kube32.apply(build_workload("Deployment", build_template(), replicas=run.size))
+    with run.cluster(nodes=2 + run.size // 4, board="generic") as kube32:
+        kube32.apply(build_workload("Deployment", build_template(memory="8Ki"), replicas=run.size))
         kube32.wait_for("deployment/app", "rollout")
         kube32.delete("deployment/app")
         with run.timed():
@@ -22,15 +22,15 @@ def wait_for_deleted_pods(run: Run) -> None:
 
 @case("wait-crashing", 20, "pods")
 def time_out_on_crashing_pods(run: Run) -> None:
-    with run.cluster(nodes=2 + run.size // 4) as kube32:
+    with run.cluster(nodes=2 + run.size // 4, board="generic") as kube32:
         kube32.set_behavior(image="app:1", exit_code=1, duration="5s")
-        kube32.apply(build_workload("Deployment", build_template(), replicas=run.size))
+        kube32.apply(build_workload("Deployment", build_template(memory="8Ki"), replicas=run.size))
         with run.timed(), suppress(TimeoutError):
             kube32.wait_for("pods", "jsonpath={.status.phase}=Succeeded")
             check(False, "the wait did not time out")
 
 
-@case("wait-finishing", 50, "pods")
+@case("wait-finishing", 20, "pods")
 def wait_for_pods_that_finish_in_turn(run: Run) -> None:
     with run.cluster(profile="kubernetes", nodes=count_nodes(run.size)) as kube32:
         templates = (build_template(f"sleep {10 + number}", restartPolicy="Never") for number in range(run.size))

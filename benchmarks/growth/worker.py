@@ -8,13 +8,12 @@ import sys
 from benchmarks.growth import placement, waits, workloads  # noqa: F401 - They register their cases.
 from benchmarks.growth.case import CASES, Run
 
-WARM_UP_SIZE = 4
-
 
 def main(name: str, size: int) -> None:
-    CASES[name].function(Run(WARM_UP_SIZE))  # Otherwise imports would inflate the smaller size, and hide growth.
+    case = CASES[name]
+    case.function(Run(case.size))  # Otherwise imports would inflate the usual size's time, and hide growth.
     run = Run(size)
-    CASES[name].function(run)
+    case.function(run)
     print(json.dumps({"seconds": run.seconds, "digest": run.digest}))
 
 
