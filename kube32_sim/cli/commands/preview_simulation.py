@@ -89,7 +89,7 @@ async def _run_in_copy(
             # Unlike `predict`, this keeps the log that has the decision, if the pod was scheduled in the copy.
             pod = _find_pending_pod(parsed.explain, cluster, parsed.namespace)
             audit_pending_pod(cluster, pod)
-            return await _explain(parsed, cluster, pod)
+            return await _explain(parsed, cluster, pod, (), Prediction(()))
         with show_progress_bar(total, "pods") as cluster.on_pod_created:
             prediction = await predict(cluster, manifests, details=details, limit=parsed.limit)
         cluster.on_pod_created = int
@@ -97,7 +97,7 @@ async def _run_in_copy(
             return prediction
         if prediction.rejections:
             raise PreviewError("\n".join(prediction.rejections))
-        return await _answer(parsed, cluster, prediction)
+        return await _answer(parsed, cluster, manifests, prediction)
 
 
 def _print_answer(parsed: argparse.Namespace, answer: Answer) -> int:
@@ -110,12 +110,14 @@ def _print_answer(parsed: argparse.Namespace, answer: Answer) -> int:
     return print_findings(parsed.output, answer.verdict, answer.problems, answer.warnings)
 
 
-async def _answer(parsed: argparse.Namespace, cluster: ClusterCopy, prediction: Prediction) -> Answer:
+async def _answer(
+    parsed: argparse.Namespace, cluster: ClusterCopy, manifests: Sequence[Manifest], prediction: Prediction
+) -> Answer:
     """Answer a question about the cluster as it is after the manifests have been applied."""
     if parsed.explain is not None:
         placement = _find_placement(parsed.explain, prediction.placements, parsed.namespace)
         report_moved_victims(cluster, (item for item in prediction.placements if item is not placement))
-        return await _explain(parsed, cluster, placement, prediction.failures)
+        return await _explain(parsed, cluster, placement, manifests, prediction)
     report_moved_victims(cluster, prediction.placements)
     if parsed.drain is not None:
         return await _check_drain(parsed, cluster, prediction)
@@ -165,14 +167,18 @@ async def _count_pods(parsed: argparse.Namespace, cluster: ClusterCopy, manifest
 
 
 async def _explain(
-    parsed: argparse.Namespace, cluster: ClusterCopy, placement: Placement, failures: Sequence[str] = ()
+    parsed: argparse.Namespace,
+    cluster: ClusterCopy,
+    placement: Placement,
+    manifests: Sequence[Manifest],
+    prediction: Prediction,
 ) -> Answer:
     own_victims = tuple(victim for victim in placement.victims if not victim.evicted_for)
-    explanation = await explain_placement(cluster, replace(placement, victims=own_victims))
+    explanation = await explain_placement(cluster, replace(placement, victims=own_victims), manifests, prediction)
     # The text names the victims only of a pod that fits.
     report_moved_victims(cluster, [placement], shown=own_victims if explanation.fits else ())
     text, document = render_explanation(explanation, wide=parsed.output == "wide")
-    return Answer(text, document, "yes" if explanation.fits else "no", cluster.warnings, failures)
+    return Answer(text, document, "yes" if explanation.fits else "no", cluster.warnings, prediction.failures)
 
 
 def _parse_pod_name(text: str, namespace: str) -> tuple[str, str]:

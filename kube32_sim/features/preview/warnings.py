@@ -72,6 +72,18 @@ class Kind(Enum):
     LOCAL_VOLUME = Definition(
         Severity.REASON, "node-local volumes", "a node-local volume ties these pods to an existing node: {objects}"
     )
+    DAEMON_RACE = Definition(
+        Severity.REASON,
+        "a race for new nodes",
+        "new nodes may not help {objects}, because pending pods race with DaemonSet pods for their room; delete the "
+        "pending pods until the new nodes run their DaemonSet pods",
+    )
+    REPLACEMENT_RACE = Definition(
+        Severity.REASON,
+        "a race between replacements",
+        "replacements race for the remaining room, and their order decides whether there is any for the pods of "
+        "{objects}",
+    )
 
     SERVER = Definition(Severity.SERVER, "the manifests", "{objects}: {text}")
 
@@ -268,12 +280,7 @@ class Kind(Enum):
     NODE_ORDER = Definition(
         Severity.UNCERTAIN,
         "when to add the nodes",
-        "add the nodes {when} applying the manifests; otherwise {outcome} {objects}",
-    )
-    OTHER_REPLICAS = Definition(
-        Severity.UNCERTAIN,
-        "other pending replicas",
-        "the changes were tried only for this pod; other pods of {objects} may still not fit",
+        "add the nodes before applying the manifests; otherwise {outcome} {objects}",
     )
     INVALID_OBJECT = Definition(Severity.UNCERTAIN, "ignored objects", "{problem}; {consequence}")
     INVALID_FIELD = Definition(Severity.UNCERTAIN, "invalid or ignored fields", "{objects}: {problem}")
@@ -336,11 +343,6 @@ class Kind(Enum):
         Severity.UNCERTAIN,
         "pods that return to their node",
         "replacements would return to the same nodes for {objects}",
-    )
-    REPLACEMENT_ORDER = Definition(
-        Severity.UNCERTAIN,
-        "the order of replacements",
-        "replacements may be created in any order, which decides whether there is room for the pods of {objects}",
     )
     VICTIM_ORDER = Definition(
         Severity.UNCERTAIN,

@@ -46,6 +46,7 @@ from kube32_sim.features.preview.cluster_copy.gaps import (
 )
 from kube32_sim.features.preview.cluster_copy.injection import UNKNOWN_WEBHOOK_CONFIGURATION
 from kube32_sim.features.preview.cluster_copy.owners import Objects, WorkloadId, adopt_pods, find_samples
+from kube32_sim.features.preview.cluster_copy.pod_roles import is_waiting_for_room
 from kube32_sim.features.preview.cluster_copy.secret_values import without_values
 from kube32_sim.features.preview.results import PreviewError
 from kube32_sim.features.preview.source.decoding import NODE, POD, RESOURCE_TYPES, decode_existing
@@ -483,6 +484,9 @@ class StateLoader:
                 cache.put_node(obj, stored.revision)
                 if stored.name in unsettled_nodes:
                     self._result.active[NODE.group_resource][stored.key] = None
+            elif self._state.server_profile and is_waiting_for_room(obj):
+                # A simulated board makes this pod wait in the copy too, until it can take the room that another frees.
+                self._result.active[POD.group_resource][stored.key] = None
             elif _is_frozen(obj) or self._is_stuck_starting(obj):
                 self._result.frozen_pods[stored.uid] = obj["spec"]["nodeName"]
             elif not is_finished(obj):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from enum import Enum, auto
 
 import orjson
 from kube32_controllers.common.util.unbinding import is_daemon_pod
@@ -31,6 +32,7 @@ from kube32_sim.features.preview.scheduling.boards import copy_nodes_without_pod
 from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS
 from kube32_sim.features.preview.warnings import Kind
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL
+from kube32_sim.scheduler.kubernetes.algorithm import KubernetesAlgorithm
 
 _STORAGE_CAPACITIES = SCHEDULING_KINDS["CSIStorageCapacity"]
 # Kestrel counts a board's charges only if it is simulated, so a new node must keep `RUNS_AS`.
@@ -138,9 +140,43 @@ def _rename_labels(labels: Mapping[str, str], old: str, new: str) -> dict[str, s
     return {**labels, **dict.fromkeys((*named, HOSTNAME_LABEL), new)}
 
 
-async def add_nodes(cluster: ClusterCopy, templates: Mapping[str, NodeTemplate]) -> None:
-    """Add a node for each name, and settle. Their DaemonSet pods are scheduled before other pending pods."""
-    cluster.scheduler.hold_back(lambda pod: not is_daemon_pod(pod) or cluster.has_given_up_preempting(pod))
+class ArrivalOrder(Enum):
+    """Which pods get to a new node first. In a cluster, the DaemonSet controller races with the scheduler."""
+
+    DAEMONS_FIRST = auto()
+    PENDING_FIRST = auto()
+
+
+def list_arrival_orders(cluster: ClusterCopy) -> list[ArrivalOrder]:
+    """Return the orders that can have different results if nodes are added now."""
+    pending = filter(None, (cluster.store.get(PODS, key) for key in cluster.scheduler.cache.waiting))
+    has_rivals = cluster.store.count(DAEMONSETS) and not all(is_tied_to_node(pod.get_object()) for pod in pending)
+    # Kubernetes' controller binds its pods before a node is Ready, if it does not leave that to the scheduler.
+    is_decided = cluster.is_upstream and cluster.binds_daemon_pods
+    return list(ArrivalOrder) if has_rivals and not is_decided else [ArrivalOrder.DAEMONS_FIRST]
+
+
+async def add_nodes(
+    cluster: ClusterCopy, templates: Mapping[str, NodeTemplate], order: ArrivalOrder = ArrivalOrder.DAEMONS_FIRST
+) -> None:
+    """Add a node for each name, and settle."""
+    if order is ArrivalOrder.DAEMONS_FIRST:
+        cluster.scheduler.hold_back(lambda pod: not is_daemon_pod(pod) or cluster.has_given_up_preempting(pod))
+        await _create_nodes(cluster, templates, one_by_one=False)
+        cluster.scheduler.hold_back(cluster.has_given_up_preempting)
+    else:
+        paused = {("daemonset", item.namespace, item.name) for item in cluster.store.list(DAEMONSETS)}
+        paused -= cluster.loaded.paused_workloads
+        cluster.loaded.paused_workloads |= paused
+        # kube-scheduler fills a node as soon as it is Ready. The other schedulers wait for their next pass.
+        await _create_nodes(cluster, templates, one_by_one=cluster.profile.scheduler == KubernetesAlgorithm.name)
+        cluster.loaded.paused_workloads -= paused
+        for stored in cluster.store.list(DAEMONSETS):  # A write makes the controller look at it again.
+            await cluster.put(DAEMONSETS, stored.key, stored.copy())
+    await cluster.settle()
+
+
+async def _create_nodes(cluster: ClusterCopy, templates: Mapping[str, NodeTemplate], *, one_by_one: bool) -> None:
     # A trial leaves the controllers stopped. Start them first, or they would take the new nodes for existing ones.
     await cluster.catch_up()
     for name, template in templates.items():
@@ -153,8 +189,8 @@ async def add_nodes(cluster: ClusterCopy, templates: Mapping[str, NodeTemplate])
         for pod in template.pods:
             await _add_running_pod(cluster, pod, f"{get_name(pod).removesuffix(f'-{template.name}')}-{name}", name)
             cluster.warnings.add(Kind.NEW_NODE_RUNS_PODS, get_name(pod))
-    await cluster.settle()
-    cluster.scheduler.hold_back(cluster.has_given_up_preempting)
+        if one_by_one:
+            await cluster.catch_up()
     await cluster.settle()
 
 

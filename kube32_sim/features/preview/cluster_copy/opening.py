@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Sequence
-from contextlib import asynccontextmanager
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
 
 from kube32_sim.apimachinery.group_resources import PODS
 from kube32_sim.apimachinery.meta import get_name
@@ -42,6 +42,11 @@ async def open_copy(
         await cluster.close()
         # This replaces any error of the block, which may be a mere consequence of the crash.
         cluster.clock.crashes.raise_if_crashed()
+
+
+def reopen_copy(cluster: ClusterCopy, manifests: Sequence[Manifest]) -> AbstractAsyncContextManager[ClusterCopy]:
+    """Open a second copy of the original cluster, without the changes that have been made to `cluster`."""
+    return open_copy(cluster.state, cluster.profile.scheduler, cluster.factory, manifests, cluster.max_pods)
 
 
 def _report_initial_state(cluster: ClusterCopy) -> None:

@@ -45,7 +45,6 @@ from kube32_sim.features.preview.warnings import Kind, Warnings
 from kube32_sim.kubelet.state.rejection import BUS_IN_USE, CONFIG_ERROR, INSUFFICIENT_MEMORY
 from kube32_sim.scheduler.algorithms import create_algorithm
 from kube32_sim.scheduler.cache import PodInfo
-from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
 from kube32_sim.storage.gc_pause import pause_gc
 from kube32_sim.storage.objects import Event, StoredObject
 
@@ -122,6 +121,7 @@ class ClusterCopy:
 
     Attributes:
         scope: The part that runs. Like `loaded` and `backends`, it is available after `load`.
+        binds_daemon_pods: See `ControlPlaneSpec`.
         reserved_names: The (namespace, name) pairs that generated pod names must avoid.
         on_webhook: Answers in place of each matching admission webhook.
         on_pod_created: Called with 1 for each new pod.
@@ -145,10 +145,11 @@ class ClusterCopy:
         self.on_webhook: WebhookStandIn = lambda webhook, request, is_mutating: None
         self.on_pod_created: Callable[[int], object] = int
         algorithm = create_algorithm(profile, state.scheduler_config, state.firmware, strict=self.is_strict)
+        self.binds_daemon_pods = self.profile == state.server_profile and self.profile.overrides_scheduler
         spec = ControlPlaneSpec(
             profile=self.profile,
             algorithm=algorithm,
-            binds_daemon_pods=self.profile == state.server_profile and self.profile.overrides_scheduler,
+            binds_daemon_pods=self.binds_daemon_pods,
             # Where a victim's replacement goes depends on whether the preemptor has started on its board by then.
             delays_pods=algorithm.model.counts_charges and any(map(reports_free_resources, state.nodes)),
             is_simulator=bool(state.server_profile),
@@ -193,11 +194,6 @@ class ClusterCopy:
     def is_upstream(self) -> bool:
         """Whether the controllers are those of Kubernetes rather than of kube32."""
         return self.profile.is_upstream
-
-    @property
-    def requeues_standalone_pods(self) -> bool:
-        """Whether a pod without a controller gets a new node after it is preempted or its node fails, as in Kestrel."""
-        return self.profile.scheduler == KestrelAlgorithm.name
 
     async def load(self, manifests: Sequence[Manifest]) -> None:
         """Load the state, and whatever `manifests` need that could not be read. Nothing runs yet."""

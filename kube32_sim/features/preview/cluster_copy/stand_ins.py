@@ -151,18 +151,12 @@ class StandIns:
                 cluster.defer("autoscaler", autoscaler.key, partial(self._touch_autoscaler, autoscaler.key))
 
     def _replace_if_managed(self, pod: JsonObject) -> None:
-        """Recreate a deleted pod if an absent controller would, or if it has none and Kestrel's node has failed."""
+        """Recreate a deleted pod if an absent controller would."""
         cluster = self._cluster
         owner = get_controller_of(pod)
-        if owner is None:
-            is_displaced = pod["spec"].get("nodeName") in cluster.scope.failed_nodes
-            if not (is_displaced and cluster.requeues_standalone_pods):
-                return
-        elif cluster.has_absent_controller(pod) and not is_tied_to_node(pod):
+        if owner is not None and cluster.has_absent_controller(pod) and not is_tied_to_node(pod):
             cluster.warnings.add(Kind.OPERATOR_REPLACES_PODS, f"{owner['kind']}/{owner['name']}")
-        else:
-            return
-        cluster.defer("replacement", get_namespaced_name(pod), partial(self._recreate, pod))
+            cluster.defer("replacement", get_namespaced_name(pod), partial(self._recreate, pod))
 
     async def _recreate(self, pod: JsonObject) -> None:
         key = get_namespaced_name(pod)
@@ -173,7 +167,7 @@ class StandIns:
         failed_pods[key] += 1
         if cluster.store.get(PODS, key) is not None or failed_pods[key] > MAX_FAILED_PODS:
             return
-        if cluster.is_upstream and get_controller_of(pod) is not None:
+        if cluster.is_upstream:
             try:
                 await cluster.client.create(POD_RESOURCE, pod["metadata"]["namespace"], deepcopy(build_twin(pod)))
                 return

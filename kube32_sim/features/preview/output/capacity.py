@@ -77,6 +77,8 @@ def render_nodes_needed(profile: str, result: NodesNeeded) -> tuple[str, JsonObj
         sentences.append(f"These pods would not run, for the reasons below: {format_names(others)}.")
     if total:
         sentences.append(f"All {'other ' if sentences else ''}pods fit with {pluralize(total, 'more node')}.")
+    if total > 1 and result.must_arrive_together and not result.unplaced:
+        sentences.append("Add them at the same time, so that pending pods leave room for DaemonSet pods on each.")
     lines = [escape_unprintable(" ".join(sentences) or "All pods fit: no more nodes are needed.")]
     if total:
         rows = [(addition.like, str(addition.count), str(addition.daemon_pods)) for addition in result.additions]

@@ -59,6 +59,8 @@ def _format_changes(changes: Sequence[ProposedChange], *, wide: bool) -> list[st
             nodes = f"{len(change.nodes)} nodes: {nodes}"
         if change.victims:
             nodes += f", evicting {abbreviate_names(change.victims)}"
+        if change.still_pending:
+            nodes += f"; helps {change.helped} of {change.helped + change.still_pending} pending replicas"
         extra = [change.target, change.field or NONE] if wide else []
         rows.append((change.text, _format_value(change.before), _format_value(change.after), nodes, *extra))
     return format_table(rows)
@@ -99,4 +101,6 @@ def _serialize_change(change: ProposedChange) -> JsonObject:
     obj |= {"from": change.before, "to": change.after, "nodes": list(change.nodes), "text": change.text}
     if change.victims:
         obj["victims"] = list(change.victims)
+    if change.still_pending:
+        obj |= {"helped": change.helped, "stillPending": change.still_pending}
     return obj

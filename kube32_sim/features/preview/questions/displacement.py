@@ -37,7 +37,7 @@ class DisplacementCheck:
     async def find_stranded_pods(
         self, displaced: Sequence[JsonObject], nodes: Collection[str], evicted: Collection[str] = ()
     ) -> list[str]:
-        """Return the keys of the pods that had to leave the `nodes`, or were preempted, and that nothing replaces.
+        """Return the keys of the pods that had to leave the `nodes`, or were preempted, and may not be replaced.
 
         `evicted` holds the keys of further pods that the answer names.
         """
@@ -59,12 +59,13 @@ class DisplacementCheck:
                 reported.add(get_namespaced_name(pod))
         self._audit.report(census, reported)
         _note_caveats(cluster, displaced, nodes)
-        cluster.warnings.add(
-            Kind.REPLACEMENT_ORDER, (workload.display_name for workload in _list_order_dependent_workloads(cluster))
-        )
+        racing = _list_order_dependent_workloads(cluster)
+        cluster.warnings.add(Kind.REPLACEMENT_RACE, (workload.display_name for workload in racing))
         await self._watch_replacements(census)
         if stranded:
             report_reasons(cluster, PlacementReporter(cluster, {}).list_placements())
+        else:  # The copy has run one order only, in which these pods were lucky.
+            stranded = [pod for pod in displaced if find_workload(cluster.store, pod) in racing]
         return list(map(get_namespaced_name, stranded))
 
     async def _watch_replacements(self, census: Census) -> None:

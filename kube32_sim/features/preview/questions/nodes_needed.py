@@ -15,9 +15,15 @@ from kube32_sim.apimachinery.group_resources import NODES, PODS
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.accounting.new_pods import list_persistent_volumes
-from kube32_sim.features.preview.cluster_copy.change_log import PodRecord
-from kube32_sim.features.preview.cluster_copy.new_nodes import NodeTemplate, add_nodes, list_node_templates
-from kube32_sim.features.preview.cluster_copy.opening import open_copy
+from kube32_sim.features.preview.cluster_copy.change_log import ChangeLog, PodRecord
+from kube32_sim.features.preview.cluster_copy.new_nodes import (
+    ArrivalOrder,
+    NodeTemplate,
+    add_nodes,
+    list_arrival_orders,
+    list_node_templates,
+)
+from kube32_sim.features.preview.cluster_copy.opening import reopen_copy
 from kube32_sim.features.preview.cluster_copy.pod_roles import (
     describe_startup_problem,
     is_driver_pod,
@@ -60,6 +66,7 @@ class NodesNeeded:
         unplaced: The pods that would not run even then.
         unhelped: Those of them that stayed pending with further nodes of every type, other than drivers.
         failures: The problems of the manifests other than pods without a node.
+        must_arrive_together: Pending pods could fill a node that is added before the others, ahead of its daemons.
     """
 
     additions: Sequence[NodeAddition]
@@ -67,6 +74,7 @@ class NodesNeeded:
     unhelped: Sequence[str]
     failures: Sequence[str]
     warnings: Warnings
+    must_arrive_together: bool = False
 
 
 class _Gain(NamedTuple):
@@ -82,9 +90,9 @@ async def count_needed_nodes(
 ) -> NodesNeeded:
     """Apply the manifests, and find the fewest nodes with which all pods run. `progress` gets 1 for each trial.
 
-    The nodes first arrive after the pods, as those of an autoscaler do. The pods that fit are then already placed,
-    and their positions can waste room or violate the affinity of the others. If that may be the case, the search is
-    repeated with the nodes added first, and the better result is returned with a warning about the order.
+    The answer is for a user who adds the nodes, waits, and then applies the manifests. The first search adds the nodes
+    last, which is quicker, because its trials need not apply the manifests. Its result is then tried in the user's
+    order, and the search is repeated in that order if it fails, or if fewer nodes may do.
 
     A search stops when further nodes do not help at once, although many more of them may. So before the answer is no,
     one trial adds plenty of nodes first, unless a pod would not fit even then.
@@ -97,46 +105,40 @@ async def count_needed_nodes(
     depends_on_order = _may_depend_on_order(cluster, result, new_nodes)
     # `list_node_templates` groups nodes by the labels that pending pods select. Call it on `cluster`, because the
     # manifests have not been applied to `fresh`, which therefore lacks their pending pods.
-    templates = [item for item in list_node_templates(cluster) if item.name not in new_nodes] if result.unplaced else []
-    plenty = _count_plenty_of_nodes(cluster, len(templates)) if templates else 0
-    if not depends_on_order and not plenty:
+    kinds = list_node_templates(cluster) if result.unplaced else ()
+    templates = [item for item in (*kinds, *new_nodes.values()) if item.name not in new_nodes]
+    plenty = _count_plenty_of_nodes(cluster, len({item.name for item in templates})) if templates else 0
+    has_another_chance = bool(depends_on_order or plenty) if result.unplaced else bool(new_nodes)
+    if not has_another_chance:
         return result
 
-    async with open_copy(cluster.state, cluster.profile.scheduler, cluster.factory, manifests) as fresh:
+    async with reopen_copy(cluster, manifests) as fresh:
+        orders = list_arrival_orders(fresh)
+        if not result.unplaced and not manifests and len(orders) == 1:
+            return result  # The first search has already done what the user will do.
+        search = _NodeSearch(fresh, templates, progress, manifests, orders)
         if result.unplaced:
-            search = _NodeSearch(fresh, templates, progress, manifests)
             found = await search.run() if depends_on_order else {}
             if plenty and not search.has_succeeded:
                 found = await search.try_plenty(plenty) or found
             if manifests:
-                fresh.warnings.add(Kind.NODE_ORDER, result.unplaced, when="before", outcome="there is no room for")
-        else:
-            async with fresh.trial():
-                await add_nodes(fresh, new_nodes)
-                failing = (await predict(fresh, manifests, scripts=False)).list_failing_pods()
-            result.warnings.add(
-                Kind.NODE_ORDER, failing, when="after", outcome="the first pods spread over them and leave no room for"
+                fresh.warnings.add(Kind.NODE_ORDER, result.unplaced, outcome="there is no room for")
+            better = await search.describe(found) if found else result
+            return result if better.unplaced else better
+        if await search.suffice(new_nodes):
+            found = (
+                await search.reduce(new_nodes)
+                if depends_on_order and _has_spare_node(cluster, new_nodes)
+                else new_nodes
             )
-            if failing or not _has_spare_node(cluster, new_nodes):
-                return result
-            templates = [template for template in new_nodes.values() if template.name not in new_nodes]
-            found = await _NodeSearch(fresh, templates, progress, manifests).reduce(new_nodes)
             if len(found) >= len(new_nodes):
-                return result
-            fresh.warnings.add(Kind.NODE_ORDER, f"{len(new_nodes)} nodes", when="before", outcome="you need")
-        better = await _add_nodes_and_apply(fresh, manifests, found) if found else result
-    return result if better.unplaced else better
-
-
-async def _add_nodes_and_apply(
-    cluster: ClusterCopy, manifests: Sequence[Manifest], new_nodes: Mapping[str, NodeTemplate]
-) -> NodesNeeded:
-    pending = _list_pending(cluster)
-    cluster.start_experiment()
-    await add_nodes(cluster, new_nodes)
-    application = Application(cluster, manifests, expects_room=True)
-    await application.run()
-    return await _describe(cluster, application, pending, new_nodes)
+                return replace(result, must_arrive_together=len(orders) > 1)
+            fresh.warnings.add(Kind.NODE_ORDER, f"{len(new_nodes)} nodes", outcome="you need")
+            return await search.describe(found)
+        found = await search.run()
+        if not search.has_succeeded:
+            found = await search.try_plenty(max(len(new_nodes), _MIN_PLENTY)) or new_nodes
+        return await search.describe(found)
 
 
 async def _apply_and_add_nodes(
@@ -195,7 +197,8 @@ async def _describe(
         unhelped = []
     pinned = (key for key in unhelped if key in failing and _has_local_volume(cluster, failing[key]))
     cluster.warnings.add(Kind.LOCAL_VOLUME, pinned)
-    return NodesNeeded(_summarize(cluster, new_nodes), list(failing), unhelped, failures, cluster.warnings)
+    unplaced = list(dict.fromkeys((*failing, *_list_lost_victims(cluster))))
+    return NodesNeeded(_summarize(cluster, new_nodes), unplaced, unhelped, failures, cluster.warnings)
 
 
 def _has_local_volume(cluster: ClusterCopy, placement: Placement) -> bool:
@@ -284,7 +287,7 @@ def _summarize(cluster: ClusterCopy, new_nodes: Mapping[str, NodeTemplate]) -> l
     for name, template in new_nodes.items():
         pods = cluster.store.list_by_field(PODS, "spec.nodeName", name)
         daemon_pods[template.name] += sum(is_daemon_pod(pod.get_object()) for pod in pods)
-    counts = Counter(template.name for template in new_nodes.values())
+    counts = _count_types(new_nodes)
     return [NodeAddition(like, number, daemon_pods[like]) for like, number in counts.items()]
 
 
@@ -294,6 +297,16 @@ def _is_absent(cluster: ClusterCopy, placement: Placement) -> bool:
 
 def _list_pending(cluster: ClusterCopy) -> list[StoredObject]:
     return list(filter(None, (cluster.store.get(PODS, key) for key in sorted(cluster.scheduler.cache.waiting))))
+
+
+def _list_lost_victims(cluster: ClusterCopy) -> list[str]:
+    """Return the preempted pods for which no replacement runs or waits."""
+    victims = PlacementReporter(cluster, {}).list_victims()
+    return [victim.pod for victim in victims if victim.phase != "Pending"]
+
+
+def _count_types(nodes: Mapping[str, NodeTemplate]) -> Counter[str]:
+    return Counter(template.name for template in nodes.values())
 
 
 def _list_stuck(cluster: ClusterCopy) -> list[StoredObject]:
@@ -312,6 +325,7 @@ class _NodeSearch:
     Args:
         templates: The types of node, smallest first.
         manifests: If given, each trial applies them after it has added the nodes.
+        orders: Nodes achieve only what they do in the worst of these.
     """
 
     def __init__(
@@ -320,14 +334,18 @@ class _NodeSearch:
         templates: Iterable[NodeTemplate],
         progress: Callable[[int], object],
         manifests: Sequence[Manifest] = (),
+        orders: Sequence[ArrivalOrder] = (ArrivalOrder.DAEMONS_FIRST,),
     ) -> None:
         self._cluster = cluster
         self._progress = progress
         self._manifests = manifests
+        self._orders = orders
         self._templates = {template.name: template for template in templates}
         # The results of trials, by the number of nodes added from each template. If there are no manifests to apply,
         # adding no nodes changes nothing, so that result is known without a trial.
         self._gains: dict[frozenset[tuple[str, int]], _Gain] = {} if manifests else {frozenset(): _Gain()}
+        # The trials in which all pods ran only if the DaemonSet pods came first.
+        self._lost_races: set[frozenset[tuple[str, int]]] = set()
 
     @property
     def has_succeeded(self) -> bool:
@@ -339,11 +357,30 @@ class _NodeSearch:
         counts = Counter(dict.fromkeys(self._templates, number))
         return self._name_nodes(await self._prune(counts)) if (await self._try(counts)).all_run else None
 
+    async def suffice(self, nodes: Mapping[str, NodeTemplate]) -> bool:
+        """Return whether all pods run with these nodes."""
+        return (await self._try(_count_types(nodes))).all_run
+
     async def reduce(self, nodes: Mapping[str, NodeTemplate]) -> dict[str, NodeTemplate]:
-        """Return as few of the nodes as possible, given that all pods run with all of them."""
-        counts = Counter(template.name for template in nodes.values())
-        self._gains[frozenset(counts.items())] = _Gain(all_run=True)
-        return self._name_nodes(await self._prune(counts))
+        """Return as few of the nodes as possible, given that they `suffice`."""
+        return self._name_nodes(await self._prune(_count_types(nodes)))
+
+    async def describe(self, nodes: Mapping[str, NodeTemplate]) -> NodesNeeded:
+        """Add the nodes for good, in the order that makes them fail if there is one, and apply the manifests."""
+        cluster = self._cluster
+        loses_race = frozenset(_count_types(nodes).items()) in self._lost_races
+        pending = _list_pending(cluster)
+        cluster.start_experiment()
+        await add_nodes(cluster, nodes, ArrivalOrder.PENDING_FIRST if loses_race else ArrivalOrder.DAEMONS_FIRST)
+        pending += (record.latest for record in cluster.experiment.log.created.values() if not record.is_deleted)
+        lost = _list_lost_victims(cluster)
+        application = Application(cluster, self._manifests, expects_room=True)
+        await application.run()
+        result = await _describe(cluster, application, pending, nodes)
+        unplaced = list(dict.fromkeys((*result.unplaced, *lost)))
+        if loses_race:
+            cluster.warnings.add(Kind.DAEMON_RACE, unplaced)
+        return replace(result, unplaced=unplaced, must_arrive_together=len(self._orders) > 1)
 
     async def run(self) -> dict[str, NodeTemplate]:
         """Return the nodes that achieve the most, by name. Unless there are `MAX_NODES`, no further node helps."""
@@ -411,25 +448,39 @@ class _NodeSearch:
     async def _try(self, counts: Counter[str]) -> _Gain:
         key = frozenset(counts.items())
         if key not in self._gains:
-            async with self._cluster.trial():
-                await add_nodes(self._cluster, self._name_nodes(counts))
-                is_complete = True
-                if self._manifests:
-                    prediction = await predict(self._cluster, self._manifests, scripts=False)
-                    is_complete = not prediction.list_problems()
-                self._gains[key] = self._measure(is_complete=is_complete)
+            gains = [await self._rehearse(self._name_nodes(counts), order) for order in self._orders]
+            self._gains[key] = min(gains)
+            if gains[0].all_run and not gains[-1].all_run:
+                self._lost_races.add(key)
             self._progress(1)
         return self._gains[key]
 
-    def _measure(self, *, is_complete: bool) -> _Gain:
+    async def _rehearse(self, nodes: Mapping[str, NodeTemplate], order: ArrivalOrder) -> _Gain:
+        cluster = self._cluster
+        async with cluster.trial():
+            await add_nodes(cluster, nodes, order)
+            logs = [cluster.experiment.log]
+            is_complete = not _list_lost_victims(cluster)
+            if self._manifests:
+                prediction = await predict(cluster, self._manifests, scripts=False)
+                logs.append(cluster.experiment.log)
+                is_complete &= not prediction.list_problems() and not _list_lost_victims(cluster)
+            return self._measure(logs, is_complete=is_complete)
+
+    def _measure(self, logs: Sequence[ChangeLog], *, is_complete: bool) -> _Gain:
         """Return the gain of the current trial. Without `is_complete`, pods may be missing rather than pending."""
-        log = self._cluster.experiment.log
-        bound = (stored.get_object() for stored in map(self._cluster.store.get_by_uid, log.decisions) if stored)
+        store = self._cluster.store
+        decided = {uid for log in logs for uid in log.decisions}
+        created = {uid for log in logs for uid in log.created}
+        bound = (stored.get_object() for stored in map(store.get_by_uid, decided) if stored)
         scheduled = [pod for pod in bound if pod["spec"].get("nodeName") and not is_tied_to_node(pod)]
         running = sum(not describe_startup_problem(pod) for pod in scheduled)
-        pending = _list_pending(self._cluster)
+        new_pods = (stored.get_object() for stored in map(store.get_by_uid, created) if stored)
         # A node that is too small for its own DaemonSet pods does not count as a solution.
-        is_waiting = _has_movable_pod(pending) or any(pod.uid in log.created for pod in pending)
+        lacks_daemon = any(
+            not pod["spec"].get("nodeName") or is_refused_by_kubelet(pod) for pod in filter(is_tied_to_node, new_pods)
+        )
+        is_waiting = lacks_daemon or _has_movable_pod(_list_pending(self._cluster))
         if running < len(scheduled) or is_waiting or not is_complete:
             return _Gain(running=running, scheduled=len(scheduled))
         return _Gain(all_run=True)

@@ -181,7 +181,7 @@ async def _wait_for_recovery(cluster: ClusterCopy, nodes: Collection[str], pods:
         stored = cluster.store.get_by_uid(pod["metadata"]["uid"])
         if stored is not None and stored.deleting and _waits_for_deletion(cluster, pod):
             await cluster.store.delete(PODS, stored.key, lambda current: None)
-            if (get_controller_of(pod) or {}).get("kind") not in (None, "ReplicaSet"):
+            if (get_controller_of(pod) or {}).get("kind") != "ReplicaSet":
                 cluster.warnings.add(Kind.FENCING_ASSUMED, stored.key)
     if denied := cluster.experiment.log.denied_by_quota:
         # A quota stops charging for a terminating pod when its grace period ends.
@@ -195,7 +195,7 @@ def _waits_for_deletion(cluster: ClusterCopy, pod: JsonObject) -> bool:
     """Return whether a pod's controller replaces it only after it is gone."""
     reference = get_controller_of(pod)
     if reference is None:
-        return cluster.requeues_standalone_pods
+        return False
     owner = cluster.store.get_by_uid(reference["uid"])
     return (
         owner is None

@@ -385,10 +385,10 @@ def test_explain_suggests_a_smaller_request_that_fits_the_selected_board(preview
 
 
 @pytest.mark.parametrize(("limit", "unready"), [(120, 2), (16, 1)])
-def test_explain_warns_if_another_replica_waits_on_its_board(preview, limit, unready):
+def test_explain_says_if_another_replica_waits_on_its_board(preview, limit, unready):
     manifests = [deployment("web", 2, 100)]
     with run_cluster(RELEASED_BOARD, pod("a", 16, limit)) as cluster:
         result = preview(cluster, manifests, "--explain", "web-1")
         apply(cluster, *manifests)
         assert len(list_unready(cluster)) == unready
-    assert ("other pods of Deployment/web may still not fit" in result.stderr) == (unready == 2)
+    assert find_change(result, "board").get("stillPending", 0) == unready - 1

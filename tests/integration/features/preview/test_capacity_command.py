@@ -214,7 +214,7 @@ def test_wide_output_includes_per_node_tables(preview) -> None:
 
 def test_how_many_option_reports_unlimited_capacity(files: Path, preview) -> None:
     write_yaml(files / "nodes.yaml", machine("a"), machine("b"))
-    write_yaml(files / "idle.yaml", objects.sized_pod("idle", "0"))
+    write_yaml(files / "idle.yaml", objects.deployment_manifest("idle"))
     arguments = ("-f", "idle.yaml", "--how-many", "--survive", "node", "--profile", "kestrel")
     status = preview_json(preview, *arguments)["status"]
     assert status["capacity"]["bounded"] is False

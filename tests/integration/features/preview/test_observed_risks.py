@@ -242,22 +242,22 @@ def test_indexes_of_a_job_that_were_not_run_are_named(passing_preview, paralleli
 
 
 @pytest.mark.parametrize(("replicas", "is_named"), [(3, False), (4, True)])
-def test_explanation_says_if_other_replicas_need_room_too(failing_preview, replicas, is_named):
+def test_explanation_says_if_other_replicas_need_room_too(preview_files, replicas, is_named):
     new = workload("db", replicas, "StatefulSet", containers=requesting("3"))
-    err = failing_preview(NODES, [new], "--explain", "db-2")
-    assert ("other pods of StatefulSet/db may still not fit" in err) == is_named
+    result = preview_files(NODES, [new], "--explain", "db-2", output="table")
+    assert ("helps 1 of 2 pending replicas" in result.stdout) == is_named
 
 
 @pytest.mark.parametrize(("used", "is_named"), [("1", False), ("2", True), ("3", False)])
 def test_order_is_named_only_if_it_decides_which_pods_are_stranded(preview_files, used, is_named):
     existing = requesting_cpu(("api", "a", "2"), ("web", "a", "1"), ("db", "b", used))
-    assert ("in any order" in preview_files([*NODES, *existing], [], *DRAIN).stderr) == is_named
+    assert ("replacements race" in preview_files([*NODES, *existing], [], *DRAIN).stderr) == is_named
 
 
-def test_order_is_named_if_all_pods_fit_only_by_luck(passing_preview):
+def test_drain_is_refused_if_all_pods_fit_only_by_luck(failing_preview):
     existing = requesting_cpu(("api", "a", "3"), ("web", "a", "1"), ("db", "b", "500m"), ("cache", "c", "2"))
-    err = passing_preview([*NODES, machine("c"), *existing], [], *DRAIN)
-    assert "whether there is room for the pods of Deployment/api\n" in err
+    err = failing_preview([*NODES, machine("c"), *existing], [], *DRAIN)
+    assert "whether there is any for the pods of Deployment/api\n" in err
 
 
 # Pooling

@@ -330,13 +330,13 @@ def test_drain_interrupts_a_running_job(preview_files, spec, code, warning):
     assert warning in result.stderr
 
 
-@pytest.mark.parametrize(("cpu", "is_warned"), [("4", True), ("2", False)])
-def test_nodes_needed_warns_if_the_nodes_must_come_after_the_pods(preview_files, cpu, is_warned):
+@pytest.mark.parametrize(("cpu", "total"), [("4", 4), ("2", 1)])
+def test_nodes_needed_counts_for_a_user_who_adds_the_nodes_first(preview_files, cpu, total):
+    # The small pods spread over all nodes, and a pod that needs a whole one finds it only if there are five.
     manifests = [*(named_pod(f"small-{n}", containers=requesting("1")) for n in range(4))]
     manifests.append(named_pod("large", containers=requesting(cpu)))
     result = preview_files([machine("a")], manifests, "--nodes-needed")
-    assert status_of(result)["nodesNeeded"]["total"] == 1
-    assert ("no room for default/large" in result.stderr) == is_warned
+    assert status_of(result)["nodesNeeded"]["total"] == total
 
 
 @pytest.mark.parametrize("has_owner", [True, False])

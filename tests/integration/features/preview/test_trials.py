@@ -15,6 +15,7 @@ from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.questions.apply.prediction import predict
 from kube32_sim.features.preview.questions.explain.explanation import explain_placement
 from kube32_sim.features.preview.questions.explain.trials import SuggestionTrials
+from kube32_sim.features.preview.results import Prediction
 from kube32_sim.features.preview.source.state import ClusterState
 from tests.integration.features.preview.exports import write_export
 from tests.integration.features.preview.helpers import named, status_of, to_manifests
@@ -57,11 +58,11 @@ async def test_trials_have_the_same_victims_in_any_order(copy: ClusterCopy) -> N
     (placement,) = (await predict(copy, to_manifests(NEW))).placements
     changes = {change.kind: change for change in (await explain_placement(copy, placement)).changes}
     expected = {"delete": [], "board": [], "priority": ["default/blink", "default/sensor"]}
-    trials = SuggestionTrials(copy, placement.final_pod)
+    trials = SuggestionTrials(copy, placement.final_pod, cluster=copy, manifests=(), prediction=Prediction(()))
     for order in permutations(expected):
         for kind in order:
             result = await trials.run([changes[kind]])
-            assert sorted(victim.pod for victim in result.victims) == expected[kind], order
+            assert sorted(result.victims) == expected[kind], order
 
 
 async def test_trial_restores_the_revisions_and_the_schedulers_records(copy: ClusterCopy) -> None:

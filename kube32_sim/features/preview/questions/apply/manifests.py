@@ -38,6 +38,7 @@ from kube32_sim.features.strict.surface import PERSISTED_RESOURCES, check_write
 from kube32_sim.features.strict.warnings import add_board_warning
 from kube32_sim.kubelet.node_types import NodeType
 from kube32_sim.kubelet.takeover.nodes import describe_conflicting_amount
+from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
 from kube32_sim.storage.objects import StoredObject
 
 HELM_HOOK = "helm.sh/hook"
@@ -167,7 +168,11 @@ class Applier:
             # needs some can lose its nomination as in a cluster.
             previous = self.applied[-1][1] if self.applied else {}
             follows_preemptor = get_nested(previous, "status.nominatedNodeName") and not uses_hardware(previous["spec"])
-            if manifest.kind == "Pod" and follows_preemptor and self._cluster.requeues_standalone_pods:
+            if (
+                manifest.kind == "Pod"
+                and follows_preemptor
+                and self._cluster.profile.scheduler == KestrelAlgorithm.name
+            ):
                 self._cluster.warnings.add(Kind.PREEMPTION_OVERLAP, get_namespaced_name(previous))
                 await self._cluster.settle()
             for text in manifest.warnings:

@@ -85,6 +85,13 @@ class PlacementReporter:
         """Return the placement of a pod that was pending when the cluster was copied."""
         return self._describe(without_node(pod.get_object()), pod)
 
+    def list_victims(self) -> list[Victim]:
+        """Return every pod that has been preempted, other than the replacements of such pods."""
+        log = self._log
+        replacements = set(log.replacements.values())
+        uids = (uid for uid in log.preemptors if uid in log.deleted and uid not in replacements)
+        return [self._describe_victim(log.deleted[uid]) for uid in uids]
+
     def _iter_previously_pending(self) -> Iterator[StoredObject]:
         """Yield the existing pods of the applied workloads that had no node."""
         for workload in self._workloads:
@@ -273,7 +280,7 @@ class PlacementReporter:
         if uid in self._ignored_failures and workload not in self._workloads:
             return
         pods = [pod for pod in list_workload_pods(self._store, owner) if is_active(pod.get_object())]
-        missing = _count_desired_pods(kind, obj) - len(pods)
+        missing = count_desired_pods(kind, obj) - len(pods)
         message = message.removeprefix("Error creating: ")
         # The workload has all its replicas, so the denied pod was an extra one for a rolling update. It has no row of
         # its own, and gets a warning instead.
@@ -316,7 +323,7 @@ def _with_indirect_victims(placement: Placement, victims: Iterable[Victim]) -> P
     return replace(placement, victims=(*placement.victims, *added.values()))
 
 
-def _count_desired_pods(kind: str, workload: JsonObject) -> int:
+def count_desired_pods(kind: str, workload: JsonObject) -> int:
     spec = workload["spec"]
     if kind == "DaemonSet":
         return int(get_nested(workload, "status.desiredNumberScheduled") or 0)

@@ -1,26 +1,26 @@
 """Find the smallest changes that would let an unschedulable pod run.
 
-`pod_changes` and `node_changes` search for changes with the scheduler alone. A change is reported only if the pod runs
-when it is tried in the copy of the cluster (`trials`).
+`pod_changes` and `node_changes` search for changes with the scheduler alone. A change is reported only if it helps when
+it is made in a copy of the cluster (`actions`, `trials`).
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from contextlib import nullcontext
 from dataclasses import dataclass, replace
 from itertools import islice
 
-from kube32_controllers.upstream.statefulset.identity import REVISION_LABEL
-
 from kube32_sim.apimachinery.group_resources import PODS
-from kube32_sim.apimachinery.meta import get_labels, get_namespaced_name, get_nested
+from kube32_sim.apimachinery.meta import get_namespaced_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_terminating
+from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.accounting.audit import Audit
 from kube32_sim.features.preview.accounting.census import take_census
-from kube32_sim.features.preview.cluster_copy.change_log import find_workload, list_workload_pods
-from kube32_sim.features.preview.cluster_copy.pod_roles import is_refused_by_kubelet
+from kube32_sim.features.preview.cluster_copy.opening import reopen_copy
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
+from kube32_sim.features.preview.questions.explain.actions import apply_changes
 from kube32_sim.features.preview.questions.explain.node_changes import (
     propose_node_additions,
     propose_node_fixes,
@@ -35,12 +35,11 @@ from kube32_sim.features.preview.questions.explain.pod_changes import (
     propose_reductions,
     propose_relaxations,
 )
-from kube32_sim.features.preview.questions.explain.trials import SuggestionTrials, apply_changes
-from kube32_sim.features.preview.results import Placement
+from kube32_sim.features.preview.questions.explain.trials import SuggestionTrials
+from kube32_sim.features.preview.results import Placement, Prediction
 from kube32_sim.features.preview.scheduling.boards import release_pods
 from kube32_sim.features.preview.scheduling.dry_run import DryRunScheduler
 from kube32_sim.features.preview.scheduling.profiles import create_dry_run
-from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS, WORKLOAD_KINDS
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Kind
 
@@ -85,8 +84,12 @@ class Explanation:
         return self.placement.would_run
 
 
-async def explain_placement(cluster: ClusterCopy, placement: Placement) -> Explanation:
+async def explain_placement(
+    cluster: ClusterCopy, placement: Placement, manifests: Sequence[Manifest] = (), prediction: Prediction | None = None
+) -> Explanation:
     """Compute the request headroom of a pod that runs in the copy, or else the changes that would let it run.
+
+    `manifests` have been applied to the copy, with the result `prediction`.
 
     Raises PreviewError if the profile does not support a node or pod.
     """
@@ -110,28 +113,17 @@ async def explain_placement(cluster: ClusterCopy, placement: Placement) -> Expla
         return Explanation(
             placement, cluster.profile.scheduler, limits=tuple(iter_headroom(scheduler, pod, placement.node))
         )
-    search = _ChangeSearch(cluster, state, scheduler, pod)
-    changes = sorted(await search.find_single_changes(), key=lambda change: change.sort_key)
-    pair = () if changes else await search.find_pair()
-    if changes or pair:
-        _check_other_replicas(cluster, pod)
+    # A user makes a change before applying the file, so the trials need a copy that does not have the file yet.
+    async with reopen_copy(cluster, manifests) if manifests else nullcontext(cluster) as copy:
+        trials = SuggestionTrials(
+            cluster, pod, cluster=copy, manifests=manifests, prediction=prediction or Prediction(())
+        )
+        search = _ChangeSearch(cluster, state, scheduler, pod, trials)
+        changes = sorted(await search.find_single_changes(), key=lambda change: change.sort_key)
+        pair = () if changes else await search.find_pair()
+    if trials.has_lost_race and not any(change.new_node for change in changes):
+        cluster.warnings.add(Kind.DAEMON_RACE, candidate.key)
     return Explanation(placement, cluster.profile.scheduler, changes=tuple(changes), change_pair=pair)
-
-
-def _check_other_replicas(cluster: ClusterCopy, pod: JsonObject) -> None:
-    """Warn if other pods of the workload are pending, refused by their kubelets, missing or still to be updated."""
-    workload = find_workload(cluster.store, pod)
-    key = f"{workload.namespace}/{workload.name}"
-    owner = cluster.store.get(SCHEDULING_KINDS[workload.kind], key) if workload.kind in WORKLOAD_KINDS else None
-    if owner is None:
-        return
-    pods = list_workload_pods(cluster.store, owner)
-    revision = {label: get_labels(pod).get(label) for label in ("pod-template-hash", REVISION_LABEL)}
-    updated = (other for other in pods if all(other.labels.get(label) == value for label, value in revision.items()))
-    bound = (other.get_object() for other in updated if other.get_field_value("spec.nodeName"))
-    placed = sum(not is_refused_by_kubelet(other) for other in bound)
-    if (get_nested(owner.get_object(), "spec.replicas") or len(pods)) - placed > 1:
-        cluster.warnings.add(Kind.OTHER_REPLICAS, workload.display_name)
 
 
 def audit_pending_pod(cluster: ClusterCopy, placement: Placement) -> None:
@@ -152,12 +144,19 @@ def iter_headroom(scheduler: DryRunScheduler, pod: JsonObject, node: str) -> Ite
 class _ChangeSearch:
     """The search for changes that let `pod` run. `state` and `scheduler` hold the copy without that pod."""
 
-    def __init__(self, cluster: ClusterCopy, state: ClusterState, scheduler: DryRunScheduler, pod: JsonObject) -> None:
+    def __init__(
+        self,
+        cluster: ClusterCopy,
+        state: ClusterState,
+        scheduler: DryRunScheduler,
+        pod: JsonObject,
+        trials: SuggestionTrials,
+    ) -> None:
         self._cluster = cluster
         self._state = state
         self._scheduler = scheduler
         self._pod = pod
-        self._trials = SuggestionTrials(cluster, pod)
+        self._trials = trials
 
     async def find_single_changes(self) -> list[ProposedChange]:
         """Return every change to the pod that works, and a few of each kind of change to the cluster."""
@@ -168,7 +167,7 @@ class _ChangeSearch:
         for limit, changes in (
             (MAX_SUGGESTIONS, (change for change in fixes if change.kind == "uncordon")),
             (MAX_SUGGESTIONS, (change for change in fixes if change.kind == "ready")),
-            (MAX_SUGGESTIONS, propose_pod_deletions(scheduler, pod)),
+            (MAX_SUGGESTIONS, propose_pod_deletions(scheduler, pod, self._trials.can_delete)),
             (1, propose_node_additions(self._cluster, scheduler, pod)),
         ):
             enough = len(found) + limit
@@ -192,15 +191,23 @@ class _ChangeSearch:
         return ()
 
     async def _try(self, *changes: ProposedChange) -> tuple[ProposedChange, ...]:
-        """Return the changes with the resulting nodes and victims, or an empty tuple if the pod does not run."""
-        placement = await self._trials.run(changes)
-        if placement is None:
+        """Return the changes with the resulting nodes and victims, or an empty tuple if they do not help."""
+        result = await self._trials.run(changes)
+        if result is None:
             return ()
-        victims = tuple(victim.pod for victim in placement.victims)
-        nodes = [placement.node]
-        if not victims and all(change.edit for change in changes):
+        nodes = [result.node]
+        if not result.victims and all(change.edit for change in changes):
             nodes = sorted(self._scheduler.iter_feasible_nodes(apply_changes(changes, self._pod))) or nodes
-        return tuple(replace(change, nodes=tuple(nodes), victims=victims) for change in changes)
+        return tuple(
+            replace(
+                change,
+                nodes=tuple(nodes),
+                victims=result.victims,
+                helped=result.helped,
+                still_pending=result.still_pending,
+            )
+            for change in changes
+        )
 
     def _iter_pairs(self) -> Iterator[tuple[ProposedChange, ProposedChange]]:
         """Yield two reduced requests, or a relaxed constraint or a node fix together with a second change."""

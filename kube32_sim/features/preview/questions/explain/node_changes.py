@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterator
+from collections.abc import Callable, Container, Iterator
 from dataclasses import replace
 from itertools import islice
 
@@ -90,9 +90,12 @@ def propose_paired_fixes(
                 yield first, change
 
 
-def propose_pod_deletions(scheduler: DryRunScheduler, pod: JsonObject) -> Iterator[ProposedChange]:
+def propose_pod_deletions(
+    scheduler: DryRunScheduler, pod: JsonObject, can_delete: Callable[[JsonObject], bool]
+) -> Iterator[ProposedChange]:
     """Yield single pod deletions that make the pod fit, lowest priority first and then smallest first."""
-    candidates = sorted(_find_blocking_pods(scheduler, pod), key=lambda item: item[0])
+    blocking = ((key, other) for key, other in _find_blocking_pods(scheduler, pod) if can_delete(other.obj))
+    candidates = sorted(blocking, key=lambda item: item[0])
     for _, bound_pod in candidates[:MAX_REMOVALS]:
         with scheduler.cache.transaction():
             scheduler.remove(bound_pod)

@@ -52,11 +52,13 @@ class ProposedChange:
         field: The field path, or "" if the whole object is added or deleted.
         before, after: JSON values, or None if absent.
         text: A description for the user.
-        edit: Returns the changed pod without modifying its argument. None if the pod stays as it is.
+        edit: Returns a changed copy of the pod or of its template, which lacks what admission adds. None if the pod
+            stays as it is.
         fixed_node, deleted_pod, new_node: The change to the cluster, if any.
         reduction: The fraction of a request that is removed, from 0 to 1.
         nodes: The nodes on which the pod then fits.
         victims: `namespace/name` of the pods that would be preempted after the change.
+        helped, still_pending: How many of the workload's pods would then start, and how many would still not run.
     """
 
     kind: str
@@ -72,6 +74,8 @@ class ProposedChange:
     new_node: NodeTemplate | None = None
     nodes: tuple[str, ...] = ()
     victims: tuple[str, ...] = ()
+    helped: int = 0
+    still_pending: int = 0
 
     @property
     def sort_key(self) -> tuple[int, float, int, str]:
@@ -292,15 +296,14 @@ def _propose_spread_and_port_changes(target: str, pod: JsonObject) -> Iterator[P
     containers = pod["spec"]["containers"]
     for index, constraint in enumerate(constraints):
         if constraint.get("whenUnsatisfiable") == "DoNotSchedule":
-            edit = partial(_with_spec, topologySpreadConstraints=constraints[:index] + constraints[index + 1 :])
+            edit = partial(_copy_without_spread_constraint, index=index)
             text = f"remove the spread constraint on {constraint.get('topologyKey')}"
             yield ProposedChange(
                 "affinity", target, f"spec.topologySpreadConstraints[{index}]", constraint, None, text, edit
             )
     for index, container in enumerate(containers):
         if ports := [port["hostPort"] for port in container.get("ports") or () if port.get("hostPort")]:
-            changed = [{**other, "ports": []} if other is container else other for other in containers]
-            edit = partial(_with_spec, containers=changed)
+            edit = partial(_copy_without_ports, index=index)
             text = f"remove host port {', '.join(map(str, ports))}"
             yield ProposedChange("port", target, f"spec.containers[{index}].ports", ports, None, text, edit)
 
@@ -316,6 +319,24 @@ def _copy_without_selector(pod: JsonObject, key: str) -> JsonObject:
     return _with_spec(pod, nodeSelector=selector or None)
 
 
+def _copy_without_spread_constraint(pod: JsonObject, index: int) -> JsonObject:
+    constraints = list(pod["spec"]["topologySpreadConstraints"])
+    del constraints[index]
+    return _with_spec(pod, topologySpreadConstraints=constraints)
+
+
+def _copy_without_ports(pod: JsonObject, index: int) -> JsonObject:
+    containers = list(pod["spec"]["containers"])
+    containers[index] = {**containers[index], "ports": []}
+    return _with_spec(pod, containers=containers)
+
+
+def _copy_without_node_affinity(pod: JsonObject) -> JsonObject:
+    affinity = dict(pod["spec"]["affinity"])
+    del affinity["nodeAffinity"]
+    return _with_spec(pod, affinity=affinity or None)
+
+
 def _propose_affinity_removals(target: str, pod: JsonObject) -> Iterator[ProposedChange]:
     affinity = pod["spec"].get("affinity") or {}
     for kind, label in (("podAffinity", "affinity"), ("podAntiAffinity", "anti-affinity")):
@@ -328,10 +349,10 @@ def _propose_affinity_removals(target: str, pod: JsonObject) -> Iterator[Propose
     if (affinity.get("nodeAffinity") or {}).get(REQUIRED):
         node = find_pinned_node(pod["spec"])
         text = f"remove the affinity to node {node}" if node else "remove the node affinity"
-        rest = {kind: value for kind, value in affinity.items() if kind != "nodeAffinity"}
-        edit = partial(_with_spec, affinity=rest or None)
         field = "spec.affinity.nodeAffinity"
-        yield ProposedChange("affinity", target, field, affinity["nodeAffinity"], None, text, edit)
+        yield ProposedChange(
+            "affinity", target, field, affinity["nodeAffinity"], None, text, _copy_without_node_affinity
+        )
 
 
 def _format_selector(term: JsonObject) -> str:

@@ -1,143 +1,173 @@
-"""Try the changes that `--explain` is about to suggest in the copy of the cluster."""
+"""Try the changes that `--explain` is about to suggest as a user would: make them, wait, and then apply the file."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from contextlib import suppress
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from typing import NamedTuple
 
-import orjson
-
-from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.group_resources import NODES, PODS, QUOTAS
-from kube32_sim.apimachinery.meta import get_controller_of, get_name, get_namespaced_name, get_nested
+from kube32_sim.apimachinery.group_resources import PODS
+from kube32_sim.apimachinery.meta import get_namespaced_name, get_revision
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.prepare import unmerge_label_keys
-from kube32_sim.apis.core.pod.validation.annotations import DELETION_COST
-from kube32_sim.apis.core.quota_usage import compute_scoped_usage
-from kube32_sim.client import PODS as POD_RESOURCE
-from kube32_sim.client import PRIORITY_CLASSES, Resource
-from kube32_sim.features.preview.cluster_copy.change_log import find_workload
-from kube32_sim.features.preview.cluster_copy.new_nodes import add_nodes
-from kube32_sim.features.preview.cluster_copy.pod_roles import honors_deletion_cost, is_tied_to_node
+from kube32_sim.apis.core.pod.state import is_active
+from kube32_sim.client.manifests import Manifest
+from kube32_sim.features.preview.cluster_copy.change_log import find_workload, list_workload_pods
+from kube32_sim.features.preview.cluster_copy.new_nodes import ArrivalOrder, list_arrival_orders
+from kube32_sim.features.preview.cluster_copy.pod_roles import describe_startup_problem, is_tied_to_node
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
-from kube32_sim.features.preview.cluster_copy.stand_ins import build_twin
-from kube32_sim.features.preview.questions.apply.placements import PlacementReporter
+from kube32_sim.features.preview.questions.apply.placements import PlacementReporter, count_desired_pods
+from kube32_sim.features.preview.questions.apply.prediction import predict
+from kube32_sim.features.preview.questions.explain.actions import InapplicableChangeError, get_owner, make_changes
 from kube32_sim.features.preview.questions.explain.pod_changes import ProposedChange
-from kube32_sim.features.preview.results import Placement
-from kube32_sim.features.preview.source.decoding import RESOURCE_TYPES
+from kube32_sim.features.preview.results import Placement, Prediction, Workload
 
 
-def apply_changes(changes: Sequence[ProposedChange], pod: JsonObject) -> JsonObject:
-    """Return the pod with those of the changes that concern it."""
-    for change in changes:
-        pod = change.apply_to(pod)
-    return pod
+class TrialResult(NamedTuple):
+    """What changes achieve.
+
+    Attributes:
+        node: The node of the pod, or of another replica if the changes rename the pods or do not help them all.
+        victims: `namespace/name` of each pod that is preempted on the way.
+        helped: The number of the workload's pods that run only with the changes.
+        still_pending: The number of those that do not run even then.
+    """
+
+    node: str
+    victims: tuple[str, ...]
+    helped: int
+    still_pending: int
 
 
 class SuggestionTrials:
-    """Trials of changes to `pod`, which does not run in the copy, or to the rest of the copy."""
+    """Trials of changes that may let a pod run.
 
-    def __init__(self, cluster: ClusterCopy, pod: JsonObject) -> None:
+    Args:
+        explained: The copy in which `pod` does not run.
+        pod: The pod as it was admitted.
+        cluster: The copy for the trials, to which the `manifests` have not been applied.
+        prediction: The result of applying the `manifests` without a change.
+
+    Attributes:
+        has_lost_race: A new node would have helped, if its DaemonSet pods were sure to get there first.
+    """
+
+    def __init__(
+        self,
+        explained: ClusterCopy,
+        pod: JsonObject,
+        *,
+        cluster: ClusterCopy,
+        manifests: Sequence[Manifest],
+        prediction: Prediction,
+    ) -> None:
         self._cluster = cluster
         self._pod = pod
+        self._manifests = manifests
+        self._workload = find_workload(explained.store, pod)
+        self._missing = self._count_missing_pods(explained)
+        self._failing = Counter(item.pod.workload for item in prediction.placements if not item.would_run)
+        self._problems = _list_other_problems(prediction)
+        self._outages = set(explained.experiment.outages)
+        self.has_lost_race = False
 
-    async def run(self, changes: Sequence[ProposedChange]) -> Placement | None:
-        """Return the pod's placement after the changes, or None if it does not run or the changes do harm.
+    def can_delete(self, pod: JsonObject) -> bool:
+        """Return whether a pod belongs to another workload, and exists before the manifests are applied."""
+        stored = self._cluster.store.get(PODS, get_namespaced_name(pod))
+        return stored is not None and find_workload(self._cluster.store, pod) != self._workload
 
-        They do harm if they evict another replica, if another new pod stays pending, or if a backend such as the
-        cluster's DNS loses its last pod.
-        """
+    async def run(self, changes: Sequence[ProposedChange]) -> TrialResult | None:
+        """Return what the changes achieve, or None unless more pods of the workload then run, without harm."""
+        adds_node = any(change.new_node for change in changes)
+        results: list[TrialResult] = []
+        for order in list_arrival_orders(self._cluster) if adds_node else [ArrivalOrder.DAEMONS_FIRST]:
+            async with self._cluster.trial():
+                result = await self._rehearse(changes, order)
+            if result is None:
+                self.has_lost_race |= bool(results)
+                return None
+            results.append(result)
+        return max(results, key=lambda result: result.still_pending)
+
+    async def _rehearse(self, changes: Sequence[ProposedChange], order: ArrivalOrder) -> TrialResult | None:
         cluster = self._cluster
-        async with cluster.trial() as experiment:
-            # If admission rejects a change, the pod does not run, and the check below discards the suggestion.
-            with suppress(ApiError):
-                await self._make_changes(changes)
-            await cluster.settle()
-            stored = cluster.store.get(PODS, get_namespaced_name(self._pod))
-            placement = stored and PlacementReporter(cluster, {}).describe_existing(stored)
-            has_outage = any(backend.name in experiment.outages for backend in cluster.backends)
-            has_side_effects = has_outage or self._has_side_effects(changes)
-        return placement if placement and placement.would_run and not has_side_effects else None
-
-    def _has_side_effects(self, changes: Sequence[ProposedChange]) -> bool:
-        cluster = self._cluster
-        log = cluster.experiment.log
+        try:
+            manifests = await make_changes(cluster, changes, self._pod, self._workload, self._manifests, order=order)
+        except (ApiError, InapplicableChangeError):
+            return None
+        # A controller that could not create pods before the changes reports that again, through no fault of theirs.
+        created = [item for item in PlacementReporter(cluster, {}).list_placements() if self._exists(item.pod.obj)]
+        if self._has_done_harm(changes, created, allowed=Counter()):
+            return None
+        victims = PlacementReporter(cluster, {}).list_victims()
+        if manifests:
+            prediction = await predict(cluster, manifests, scripts=False)
+            has_new_problem = not _list_other_problems(prediction) <= self._problems
+            if has_new_problem or self._has_done_harm(changes, prediction.placements, allowed=self._failing):
+                return None
+            victims += PlacementReporter(cluster, {}).list_victims()
         # A deletion is useless if the pod comes back, or if scaling down removes another pod. A StatefulSet removes its
         # last pod, and a ReplicaSet prefers one that is not ready.
-        if any(
-            change.deleted_pod and cluster.store.get(PODS, get_namespaced_name(change.deleted_pod))
-            for change in changes
-        ):
+        if any(change.deleted_pod and self._exists(change.deleted_pod) for change in changes):
+            return None
+        still_pending = self._count_missing_pods(cluster)
+        node = self._find_node()
+        if node is None or still_pending >= self._missing:
+            return None
+        names = dict.fromkeys(victim.pod for victim in victims if victim.pod != get_namespaced_name(self._pod))
+        return TrialResult(node, tuple(names), helped=self._missing - still_pending, still_pending=still_pending)
+
+    def _has_done_harm(
+        self, changes: Sequence[ProposedChange], placements: Iterable[Placement], *, allowed: Counter[Workload]
+    ) -> bool:
+        """Return whether the current experiment has cost other workloads a pod, or a backend such as DNS its last.
+
+        `allowed` counts the new pods that do not run without the changes either.
+        """
+        cluster = self._cluster
+        log = cluster.experiment.log
+        if any(backend.name in cluster.experiment.outages - self._outages for backend in cluster.backends):
             return True
-        # Taking the place of another replica of the same workload only changes which of them is pending.
-        own = find_workload(cluster.store, self._pod)
-        victims = [pod for uid, pod in log.deleted.items() if log.preemptors.get(uid) == get_namespaced_name(self._pod)]
-        victims += (change.deleted_pod for change in changes if change.deleted_pod)
-        if any(find_workload(cluster.store, victim) == own for victim in victims):
-            return True
-        # Look for new pods that are left pending. Two kinds do not count: further pods of the explained pod's own
-        # workload, and the replacements of preempted pods, which the suggestion already names.
-        return any(
-            record.latest.key in cluster.scheduler.cache.waiting
-            for uid, record in log.created.items()
-            if record.workload != own and (uid not in log.replacements.values() or is_tied_to_node(record.admitted))
+        lost = {victim.pod for victim in PlacementReporter(cluster, {}).list_victims() if not victim.node}
+        for pod in (log.deleted[uid] for uid in log.preemptors if uid in log.deleted):
+            if get_namespaced_name(pod) not in lost or find_workload(cluster.store, pod) == self._workload:
+                continue
+            # A changed pod may take the place of the victims that the suggestion names, but a node needs its daemons.
+            if is_tied_to_node(pod) or not any(change.edit for change in changes):
+                return True
+        failing = Counter(item.pod.workload for item in placements if not item.would_run and item.pod.key not in lost)
+        return any(workload != self._workload for workload in failing - allowed)
+
+    def _exists(self, pod: JsonObject) -> bool:
+        return self._cluster.store.get(PODS, get_namespaced_name(pod)) is not None
+
+    def _list_replicas(self, cluster: ClusterCopy) -> list[JsonObject]:
+        """Return the pods of the workload, or else the pod itself if it exists."""
+        owner = get_owner(cluster, self._workload) or cluster.store.get(PODS, get_namespaced_name(self._pod))
+        return (
+            [pod.get_object() for pod in list_workload_pods(cluster.store, owner) if not pod.deleting] if owner else []
         )
 
-    async def _make_changes(self, changes: Sequence[ProposedChange]) -> None:
-        cluster = self._cluster
-        if any(change.edit for change in changes):
-            await self._replace_pod(apply_changes(changes, self._pod))
-        for change in changes:
-            if change.deleted_pod:
-                await self._delete_for_good(change.deleted_pod)
-            if node := change.fixed_node:
-                cluster.loaded.down_nodes.discard(get_name(node))
-                await cluster.put(NODES, get_name(node), {**node, "metadata": dict(node["metadata"])})
-            if change.new_node:
-                await add_nodes(cluster, {change.target.removeprefix("node/"): change.new_node})
+    def _count_missing_pods(self, cluster: ClusterCopy) -> int:
+        owner = get_owner(cluster, self._workload)
+        desired = count_desired_pods(self._workload.kind, owner.get_object()) if owner else 1
+        replicas = self._list_replicas(cluster)
+        # During a rollout, old pods can make up the desired number while the new ones wait.
+        waiting = sum(is_active(pod) and not _runs(pod) for pod in replicas)
+        return max(desired - sum(map(_runs, replicas)), waiting)
 
-    async def _replace_pod(self, pod: JsonObject) -> None:
-        """Pass the changed pod through admission. Its controller does not run in between, and so does not notice."""
-        cluster = self._cluster
-        resolved = ("priority", "preemptionPolicy", "overhead")
-        spec = {name: value for name, value in pod["spec"].items() if name not in resolved}
-        if pod["spec"].get("priority") != self._pod["spec"].get("priority"):
-            spec["priorityClassName"] = "suggested"
-            priority_class = {"metadata": {"name": "suggested"}, "value": pod["spec"]["priority"]}
-            await cluster.client.create(PRIORITY_CLASSES, "", priority_class)
-        new = orjson.loads(orjson.dumps({"metadata": build_twin(pod)["metadata"], "spec": spec}))
-        unmerge_label_keys(new)
-        await cluster.store.delete(PODS, get_namespaced_name(pod), lambda current: None)
-        await self._release_quotas(pod["metadata"]["namespace"])
-        await cluster.client.create(POD_RESOURCE, pod["metadata"]["namespace"], new)
+    def _find_node(self) -> str | None:
+        """Return the node that runs the pod, or else the newest replica if replicas are interchangeable."""
+        running = list(filter(_runs, self._list_replicas(self._cluster)))
+        same = [pod for pod in running if get_namespaced_name(pod) == get_namespaced_name(self._pod)]
+        pods = same if same or self._workload.kind == "StatefulSet" else running
+        return max(pods, key=get_revision)["spec"]["nodeName"] if pods else None
 
-    async def _release_quotas(self, namespace: str) -> None:
-        """Stop charging the namespace's quotas for the deleted pod, as their controller would."""
-        store = self._cluster.store
-        for quota in store.list(QUOTAS, namespace):
-            obj = quota.copy()
-            used = obj.get("status", {}).get("used", {})
-            for name, amount in compute_scoped_usage(obj["spec"], used, PODS, self._pod).items():
-                used[name] = quantity.subtract(quantity.parse(used[name]), amount).text
-            await self._cluster.put(QUOTAS, quota.key, obj)
 
-    async def _delete_for_good(self, victim: JsonObject) -> None:
-        cluster = self._cluster
-        workload = find_workload(cluster.store, victim)
-        namespace = workload.namespace
-        reference = get_controller_of(victim)
-        has_controller = reference is not None and cluster.store.get_by_uid(reference["uid"]) is not None
-        resource_type = RESOURCE_TYPES.get(workload.kind) if has_controller else None
-        lookup = cluster.registry.lookup
-        owner = lookup.get(resource_type.group_resource, namespace, workload.name) if resource_type else None
-        replicas = get_nested(owner, "spec.replicas")
-        if resource_type is None or not replicas:
-            await cluster.client.delete(POD_RESOURCE, namespace, get_name(victim))
-            return
-        # Do only what the suggestion tells the user to do, so that the controller chooses the pod to delete.
-        if honors_deletion_cost(victim):
-            patch = {"metadata": {"annotations": {DELETION_COST: str(-(2**31))}}}
-            await cluster.client.patch(POD_RESOURCE, namespace, get_name(victim), patch)
-        resource = Resource(resource_type.group, "v1", resource_type.plural)
-        await cluster.client.patch(resource, namespace, workload.name, {"spec": {"replicas": replicas - 1}})
+def _runs(pod: JsonObject) -> bool:
+    return bool(pod["spec"].get("nodeName")) and not describe_startup_problem(pod)
+
+
+def _list_other_problems(prediction: Prediction) -> set[str]:
+    """Return the problems of a prediction other than its pods that do not run."""
+    return {*prediction.rejections, *prediction.failures, *(item.name for item in prediction.outcomes if item.stuck)}

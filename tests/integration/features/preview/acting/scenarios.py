@@ -1,0 +1,151 @@
+"""Generate a small, nearly full cluster and a file to apply to it."""
+
+from __future__ import annotations
+
+import random
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass
+from typing import Any
+
+from kube32_sim import Cluster
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.testing import Kube32
+
+HOSTNAME = "kubernetes.io/hostname"
+ZONE = "topology.kubernetes.io/zone"
+RUNS_AS = "sim.kube32.io/runs-as"
+SETTLE_SECONDS = 90
+# The options of a cluster and its types of node, by scheduler.
+SETUPS: dict[str, list[tuple[dict[str, Any], tuple[str, ...]]]] = {
+    "kube32": [
+        ({}, ("esp32", "esp32", "cardputer")),
+        ({"firmware": "0.1"}, ("esp32",)),
+        ({"strict": True}, ("esp32",)),
+    ],
+    "kestrel": [
+        ({"profile": "kestrel"}, ("esp32", "esp32", "cardputer")),
+        ({"profile": "kestrel"}, ("linux",)),
+        ({"profile": "kubernetes", "scheduler_profile": "kestrel"}, ("linux",)),
+    ],
+    "kubernetes": [({"profile": "kubernetes"}, ("linux",))],
+}
+
+
+@dataclass(frozen=True)
+class Scenario:
+    """A cluster in which the `existing` objects were applied in turn, and a file that has not been applied."""
+
+    options: dict[str, Any]
+    nodes: Sequence[JsonObject]
+    existing: Sequence[JsonObject]
+    manifests: Sequence[JsonObject]
+
+    @contextmanager
+    def start(self) -> Iterator[Kube32]:
+        """Run the cluster. It is in the same state each time."""
+        with Cluster(clock="virtual", nodes=0, **self.options) as cluster:
+            if not self.options.get("strict"):  # kube32 has no priorities.
+                cluster.apply(build_priority_class("urgent", 100))
+            cluster.apply(self.nodes)
+            cluster.advance(10)
+            for obj in self.existing:
+                cluster.apply(obj)
+                cluster.advance(11)
+            cluster.advance(30)
+            yield cluster
+
+
+def apply(cluster: Kube32, objects: Sequence[JsonObject]) -> None:
+    if objects:
+        cluster.apply(objects)
+    cluster.advance(SETTLE_SECONDS)
+
+
+def count_pods(cluster: Kube32, *, without_node: str = "") -> tuple[Counter[str], Counter[str]]:
+    """Return the numbers of ready pods and of other pods by workload. Ignore those on the node `without_node`."""
+    ready: Counter[str] = Counter()
+    unready: Counter[str] = Counter()
+    for pod in cluster.list("pods"):
+        if pod["spec"].get("nodeName") != without_node and pod["status"]["phase"] not in ("Succeeded", "Failed"):
+            conditions = {item["type"]: item["status"] for item in pod["status"].get("conditions", ())}
+            is_ready = conditions.get("Ready") == "True" and "deletionTimestamp" not in pod["metadata"]
+            (ready if is_ready else unready)[pod["metadata"]["labels"]["app"]] += 1
+    return ready, unready
+
+
+def count_replicas(objects: Sequence[JsonObject]) -> Counter[str]:
+    """Return the number of pods that each workload other than a DaemonSet asks for."""
+    return Counter(
+        {
+            obj["metadata"]["name"]: obj["spec"].get("replicas", obj["spec"].get("parallelism", 1))
+            for obj in objects
+            if obj["kind"] in ("Pod", "Deployment", "Job")
+        }
+    )
+
+
+def build_priority_class(name: str, value: int) -> JsonObject:
+    return {"apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass", "metadata": {"name": name}, "value": value}
+
+
+def build_node(name: str, node_type: str, zone: str = "a") -> JsonObject:
+    metadata = {"name": name, "labels": {ZONE: zone}, "annotations": {RUNS_AS: node_type}}
+    return {"apiVersion": "v1", "kind": "Node", "metadata": metadata}
+
+
+def build_workload(kind: str, name: str, memory: str, replicas: int = 1, **spec: Any) -> JsonObject:
+    """Build a workload whose pods have its name in the label `app`, and keep running."""
+    container = {"name": "main", "image": "app:1", "resources": {"requests": {"memory": memory}}}
+    labels = {"app": name}
+    template: JsonObject = {"metadata": {"labels": labels}, "spec": {"containers": [container], **spec}}
+    if kind == "Pod":
+        return {"apiVersion": "v1", "kind": kind, **template, "metadata": {"name": name, "labels": labels}}
+    if kind == "Job":
+        template["metadata"]["annotations"] = {"sim.kube32.io/run-seconds": "forever"}
+        template["spec"]["restartPolicy"] = "Never"
+        job = {"parallelism": replicas, "completions": replicas, "template": template}
+        return {"apiVersion": "batch/v1", "kind": kind, "metadata": {"name": name}, "spec": job}
+    size = {"replicas": replicas} if kind == "Deployment" else {}
+    workload = {**size, "selector": {"matchLabels": labels}, "template": template}
+    return {"apiVersion": "apps/v1", "kind": kind, "metadata": {"name": name}, "spec": workload}
+
+
+def get_pod_spec(workload: JsonObject) -> JsonObject:
+    return workload["spec"].get("template", workload)["spec"]
+
+
+def generate_scenario(rng: random.Random, scheduler: str, *, spare_nodes: int = 0) -> Scenario:
+    options, node_types = rng.choice(SETUPS[scheduler])
+    count = rng.randint(1, 3) + spare_nodes
+    nodes = [build_node(f"n{number}", rng.choice(node_types), "ab"[number % 2]) for number in range(count)]
+
+    def format_share(percent: int) -> str:
+        """Return about that much of a node's memory."""
+        return f"{160 * percent}Mi" if node_types == ("linux",) else f"{2 * percent}Ki"
+
+    def generate_workload(name: str) -> JsonObject:
+        kind = rng.choice(("Pod", "Pod", "Deployment", "Deployment", "Deployment", "Job", "DaemonSet"))
+        share = rng.choice((8, 15, 25) if kind == "DaemonSet" else (10, 20, 30, 45, 60, 80))
+        spec: JsonObject = {}
+        if scheduler != "kube32" and rng.random() < 0.25:
+            spec["priorityClassName"] = "urgent"
+        if rng.random() < 0.12:
+            spec["nodeSelector"] = rng.choice(({HOSTNAME: "n0"}, {ZONE: "a"}))
+        elif scheduler != "kube32" and kind == "Deployment" and rng.random() < 0.15:
+            terms = [{"topologyKey": HOSTNAME, "labelSelector": {"matchLabels": {"app": name}}}]
+            spec["affinity"] = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": terms}}
+        workload = build_workload(kind, name, format_share(share), rng.randint(1, 3), **spec)
+        if rng.random() < 0.1:  # A board charges the limit, which its scheduler does not count.
+            get_pod_spec(workload)["containers"][0]["resources"]["limits"] = {"memory": format_share(share + 10)}
+        return workload
+
+    existing = [generate_workload(f"old{number}") for number in range(rng.randint(0, 4 - spare_nodes))]
+    if rng.random() < 0.2:  # Fleets often run an agent on each node.
+        existing.insert(0, build_workload("DaemonSet", "agent", format_share(rng.choice((8, 25)))))
+    if count > 1 and rng.random() < 0.1:
+        existing.append({**nodes[-1], "spec": {"unschedulable": True}})
+    return Scenario(
+        options, nodes, existing, [generate_workload(f"new{number}") for number in range(rng.randint(1, 3))]
+    )

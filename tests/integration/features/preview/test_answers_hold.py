@@ -1,0 +1,88 @@
+"""Do what the answers of previews say in a running cluster, and check that they hold."""
+
+import pytest
+
+from tests.integration.features.preview.acting.questions import QUESTIONS, Answer, ask, check_random_question
+from tests.integration.features.preview.acting.scenarios import (
+    SETUPS,
+    Scenario,
+    build_node,
+    build_workload,
+    get_pod_spec,
+)
+
+KUBERNETES = {"profile": "kubernetes"}
+BOARD = build_node("n0", "esp32")
+MACHINE = build_node("n0", "linux")
+
+
+@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(1, 4))])
+@pytest.mark.parametrize("scheduler", SETUPS)
+@pytest.mark.parametrize("question", QUESTIONS)
+def test_answer_to_a_random_question_holds(question, scheduler, seed):
+    verdict, scenario = check_random_question(question, scheduler, seed)
+    assert not verdict.startswith("wrong"), scenario
+
+
+def ask_about(scenario: Scenario, *options: str) -> Answer:
+    with scenario.start() as cluster:
+        return ask(cluster, scenario.manifests, *options)
+
+
+def list_remedies(answer: Answer) -> list[str]:
+    return [change["kind"] for change in answer.status["changes"]]
+
+
+def with_limit(workload, memory):
+    get_pod_spec(workload)["containers"][0]["resources"]["limits"] = {"memory": memory}
+    return workload
+
+
+def explain_new_pod(*existing) -> Answer:
+    return ask_about(Scenario({}, [BOARD], existing, [build_workload("Pod", "new", "120Ki")]), "--explain", "new")
+
+
+def test_explain_advises_deleting_a_pod_whose_room_stays_free():
+    assert "delete" in list_remedies(explain_new_pod(build_workload("Pod", "old", "120Ki")))
+
+
+def test_explain_does_not_advise_deleting_a_pod_that_its_job_replaces():
+    assert "delete" not in list_remedies(explain_new_pod(build_workload("Job", "old", "120Ki")))
+
+
+def test_explain_does_not_advise_freeing_room_that_a_pending_pod_takes():
+    answer = explain_new_pod(build_workload("Pod", "old", "120Ki"), build_workload("Pod", "pending", "120Ki"))
+    assert "delete" not in list_remedies(answer)
+
+
+def test_explain_does_not_advise_freeing_room_that_a_pod_on_the_board_waits_for():
+    waiting = with_limit(build_workload("Pod", "waiting", "10Ki"), "120Ki")
+    answer = explain_new_pod(build_workload("Pod", "old", "120Ki"), waiting)
+    assert "delete" not in list_remedies(answer)
+
+
+def test_explain_does_not_advise_a_node_with_which_a_preempted_pod_is_still_lost():
+    manifests = [
+        build_workload("Deployment", "urgent", "12Gi", 2, priorityClassName="urgent"),
+        build_workload("Pod", "new", "12Gi"),
+    ]
+    scenario = Scenario(KUBERNETES, [MACHINE], [build_workload("Pod", "old", "12Gi")], manifests)
+    changes = ask_about(scenario, "--explain", "urgent-1").status["changes"]
+    assert "add one linux node like n0" not in [change["text"] for change in changes]
+
+
+def test_nodes_needed_names_the_race_between_pending_pods_and_a_daemon_set():
+    existing = [build_workload("DaemonSet", "agent", "4Gi"), build_workload("Deployment", "web", "7Gi", 3)]
+    answer = ask_about(Scenario(KUBERNETES, [MACHINE], existing, []), "--nodes-needed")
+    assert not answer.is_yes
+    assert "pending pods race with DaemonSet pods" in answer.stderr
+
+
+def test_bare_pod_does_not_survive_under_kestrel_with_the_controllers_of_kubernetes():
+    nodes = [MACHINE, build_node("n1", "linux")]
+    scenario = Scenario(
+        {**KUBERNETES, "scheduler_profile": "kestrel"}, nodes, [build_workload("Pod", "old", "1Gi")], []
+    )
+    answer = ask_about(scenario, "--survive", "node")
+    assert not answer.is_yes
+    assert answer.status["survival"]["worst"]["stranded"] == ["default/old"]
