@@ -17,6 +17,7 @@ class User:
     groups: tuple[str, ...] = ()
     extra: Mapping[str, Sequence[str]] = field(default_factory=dict)
     is_from_client_ca: bool = False  # authenticated by a certificate that --client-ca-file verifies
+    is_builtin: bool = field(default=False, compare=False)  # a part of the simulator, such as a controller or a kubelet
 
     @property
     def is_anonymous(self) -> bool:
@@ -50,8 +51,8 @@ def build_service_account_user(
 
 
 def build_node_user(name: str) -> User:
-    """Return the identity of a node's kubelet."""
-    return User(f"system:node:{name}", "", ("system:nodes", "system:authenticated"))
+    """Return the identity of a simulated node's kubelet."""
+    return User(f"system:node:{name}", "", ("system:nodes", "system:authenticated"), is_builtin=True)
 
 
 ADMIN = User("system:admin", "", ("system:masters", "system:authenticated"))

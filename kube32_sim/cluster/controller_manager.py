@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Iterable, Sequence
+from dataclasses import replace
 from functools import partial
 from math import inf
 from typing import TYPE_CHECKING, TypeVar
@@ -207,7 +208,7 @@ class ControllerManager:
         runner = ControllerRunner(
             controller=controller,
             informer=controller.source or self._lister,
-            client=self._client.with_identity(component, user, shared_results=True),
+            client=self._client.with_identity(component, replace(user, is_builtin=True), shared_results=True),
             recorder=self._recorder,
             clock=self._context.clock,
             interval=row.interval(self._context),

@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.clock.timestamps import format_rfc3339_micro
 from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apimachinery.group_resources import CRDS, LEASES, PODS
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.users import build_node_user
+from kube32_sim.apimachinery.users import ADMIN, build_node_user
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE
@@ -83,7 +83,8 @@ class PreviewControlPlane:
             instead_of_webhooks=spec.on_webhook,
         )
         self.registry = api.registry
-        self.client = api.client
+        # This client copies objects of the source, which may have annotations that a user's write could not add.
+        self.client = api.client.with_identity("kube32-sim", replace(ADMIN, is_builtin=True))
         self._controllers: ControllerManager | None = None
         self._kubelets: KubeletGroup | None = None
         self._node_types: dict[str, NodeType | None] = {}  # by UID

@@ -85,7 +85,6 @@ def build_registry(
     dynamic_admission = _build_dynamic_admission(
         profile, state, authorizer=authorizer, webhook_client=webhook_client, instead_of_webhooks=instead_of_webhooks
     )
-    is_bare_api_server = not (api.lenient or profile.has_controllers or options.boards or options.node_file)
     hooks = _build_board_hooks(profile, state, has_scheduler=has_scheduler)
     config = build_admission_config(options)
 
@@ -108,7 +107,7 @@ def build_registry(
         service_allocation=None if api.strict else _build_service_allocation(options, store, clock, ids),
         extra_hooks=[*hooks, *extra_hooks],
         observers=[state.journal],
-        metrics=None if is_bare_api_server else ResourceMetrics(store, clock, simulate),
+        metrics=None if _is_bare_api_server(options) else ResourceMetrics(store, clock, simulate),
         etcd_history=api.etcd_history,
     )
     registry = Registry(
@@ -198,6 +197,12 @@ def _build_service_allocation(
     return ServiceAllocationHook(store, clock, ids, ServiceAllocators(ids, str(options.service_network), node_ports))
 
 
+def _is_bare_api_server(options: ServeOptions) -> bool:
+    """Return whether the server stands in for kube-apiserver alone, without controllers or nodes."""
+    profile = resolve_profile(options)
+    return not (profile.api.lenient or profile.has_controllers or options.boards or options.node_file)
+
+
 def build_admission_config(options: ServeOptions) -> AdmissionConfig:
     profile = resolve_profile(options)
     return AdmissionConfig(
@@ -214,6 +219,7 @@ def build_admission_config(options: ServeOptions) -> AdmissionConfig:
         unreconciled_warnings=profile.has_controllers,
         controllers=frozenset(profile.controllers),
         storage_provisioners=frozenset(options.storage_provisioners),
+        sim_annotations=not _is_bare_api_server(options),
         annotation_warnings=profile.has_controllers,
         may_exit_by_itself=partial(
             may_exit_by_itself, strict=profile.api.strict, fails_unsimulated=options.on_unsimulated == "fail"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 
+import pytest
 import pytest_asyncio
 
 from kube32_sim.cluster.engine import Engine
@@ -46,3 +47,10 @@ async def api(cluster: Engine) -> AsyncIterator[RawConnection]:
 async def hook() -> AsyncIterator[WebhookServer]:
     async with WebhookServer().serving() as serving:
         yield serving
+
+
+@pytest.fixture
+def allow_invalid_sim_annotations(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let a test write the annotations that otherwise come only from a store or a snapshot."""
+    plugin = "kube32_sim.apiserver.admission.plugins.sim_annotations"
+    monkeypatch.setattr(f"{plugin}.find_annotation_problem", lambda kind, name, text: None)

@@ -1,6 +1,7 @@
 """Define, parse and validate the annotations that control the simulation.
 
-The kubelet and the pod log endpoint act on them. Admission warns about unknown names and invalid values.
+The kubelet and the pod log endpoint act on them. Admission rejects unknown names and invalid values. An object from a
+store or snapshot can still have one, which its kubelet ignores and reports.
 """
 
 from __future__ import annotations
@@ -13,6 +14,7 @@ from typing import Any, Literal, NamedTuple, cast
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, format_rfc3339_micro, parse_optional_time
 from kube32_sim.apimachinery.meta import get_annotations
+from kube32_sim.apimachinery.output.terminal import suggest
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import parse_duration
 from kube32_sim.fault_kinds import (
@@ -282,21 +284,26 @@ def validate_sim_annotations(kind: str, metadata: Mapping[str, Any]) -> list[str
     annotations: Mapping[str, str] | None = metadata.get("annotations")
     if not annotations:
         return []
-    warnings = []
-    for name, text in annotations.items():
-        if name.startswith(PREFIX):
-            rule = KNOWN_ANNOTATIONS[kind].get(name)
-            if rule is None:
-                warnings.append(_format_unknown_annotation_message(name, kind))
-            elif not rule.is_valid(text):
-                warnings.append(f"annotation {name} is {rule.error_detail}: {text!r}")
-    return warnings
+    problems = (find_annotation_problem(kind, name, text) for name, text in annotations.items())
+    return [f"annotation {name} {problem}" for name, problem in zip(annotations, problems, strict=True) if problem]
 
 
-def _format_unknown_annotation_message(name: str, kind: str) -> str:
+def find_annotation_problem(kind: str, name: str, text: str) -> str | None:
+    """Return what is wrong with an annotation of a Pod or Node, in words that can follow its name."""
+    if not name.startswith(PREFIX):
+        return None
+    rule = KNOWN_ANNOTATIONS[kind].get(name)
+    if rule is None:
+        return _describe_unknown_name(name, kind)
+    return None if rule.is_valid(text) else f"is {rule.error_detail}: {text!r:.100}"
+
+
+def _describe_unknown_name(name: str, kind: str) -> str:
     for other, known in KNOWN_ANNOTATIONS.items():
         if name in known:
-            return f"annotation {name} belongs on a {other}, not on a {kind}"
-    return (
-        f"annotation {name} is not recognized on a {kind}; supported annotations: {', '.join(KNOWN_ANNOTATIONS[kind])}"
-    )
+            return f"belongs on a {other}, not on a {kind}"
+    known = KNOWN_ANNOTATIONS[kind]
+    # Compare without the prefix, which would make any two names look alike.
+    suggestion = suggest(name.removeprefix(PREFIX), (each.removeprefix(PREFIX) for each in known))
+    advice = suggestion.replace('"', f'"{PREFIX}', 1) or f"; supported annotations: {', '.join(known)}"
+    return f"is not recognized on a {kind}{advice}"

@@ -1,21 +1,12 @@
-"""Test the warnings that kubectl shows for simulator annotations."""
+"""Test the errors and warnings that kubectl shows for simulator annotations."""
 
 from kube32_sim.fault_kinds import NODE_FAULT_SYNTAX
-from tests.support.waiting import until
-
-UNKNOWN_ANNOTATION = (
-    "sim.kube32.io/run-secs is not recognized on a Pod; supported annotations: sim.kube32.io/run-seconds, "
-)
 
 
-def test_misspelled_annotation_produces_warning_and_event(kubectl):
+def test_misspelled_annotation_is_rejected_with_the_nearest_name(kubectl):
     created = kubectl.run("run", "p", "--image=i", "--annotations=sim.kube32.io/run-secs=1")
-    assert created.stderr.startswith(f"Warning: annotation {UNKNOWN_ANNOTATION}")
-    until(lambda: UNKNOWN_ANNOTATION in kubectl("events", "--for=pod/p"), "an event about the annotation")
-    changed = kubectl.run("annotate", "pod", "p", "sim.kube32.io/run-secs-", "sim.kube32.io/exit-code=ok")
-    assert changed.stderr == (
-        "Warning: annotation sim.kube32.io/exit-code is not an exit code between 0 and 255: 'ok'\n"
-    )
+    assert created.returncode == 1
+    assert 'did you mean "sim.kube32.io/run-seconds"?' in created.stderr
 
 
 def test_pod_that_never_completes_produces_warning(kubectl):
@@ -31,14 +22,10 @@ def test_pod_that_never_completes_produces_warning(kubectl):
     assert job_stderr == ""
 
 
-def test_unknown_node_fault_produces_warning_and_event(kubectl):
+def test_unknown_node_fault_is_rejected(kubectl):
     result = kubectl.run("annotate", "node", "esp32-node-02", "sim.kube32.io/fault=broken")
-    try:
-        message = f"annotation sim.kube32.io/fault is not one of {NODE_FAULT_SYNTAX}: 'broken'"
-        assert result.stderr == f"Warning: {message}\n"
-        until(lambda: message in kubectl("events", "--for=node/esp32-node-02", "-n", "default"), "a warning event")
-    finally:
-        kubectl("annotate", "node", "esp32-node-02", "sim.kube32.io/fault-")
+    assert result.returncode == 1
+    assert f"is not one of {NODE_FAULT_SYNTAX}: 'broken'" in result.stderr
 
 
 def test_attached_run_ends_when_an_annotation_stops_the_container(kubectl):

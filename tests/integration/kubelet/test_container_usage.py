@@ -64,6 +64,7 @@ async def test_unreachable_node_reports_no_usage(pods: PodCluster, resource: Res
     assert (await pods.client.list(resource)).items == []
 
 
+@pytest.mark.usefixtures("allow_invalid_sim_annotations")
 async def test_only_a_valid_annotation_takes_precedence_over_a_behavior(pods: PodCluster) -> None:
     await pods.set_behavior(usage=SMALL)
     await pods.create(container(), container("other"), metadata=sim_annotations(memory_usage="1Mi", cpu_usage="-1"))

@@ -406,6 +406,7 @@ async def annotation_warnings(harness: KubeletHarness, name: str) -> list[tuple[
     return [(event["message"].split()[1].removeprefix("sim.kube32.io/"), event["count"]) for event in warnings]
 
 
+@pytest.mark.usefixtures("allow_invalid_sim_annotations")
 async def test_invalid_pod_annotations_are_reported_once(harness: KubeletHarness) -> None:
     await harness.run_pod("a", {"run-seconds": "soon", "run-secs": "1", "log": "x"})
     expected = [("run-seconds", 1), ("run-secs", 1)]
@@ -418,6 +419,7 @@ async def test_invalid_pod_annotations_are_reported_once(harness: KubeletHarness
     assert sorted(await annotation_warnings(harness, "a")) == sorted([*expected, ("exit-code", 1)])
 
 
+@pytest.mark.usefixtures("allow_invalid_sim_annotations")
 async def test_invalid_node_annotations_are_reported_unless_node_is_stopped(harness: KubeletHarness) -> None:
     await harness.set_fault("broken")
     await harness.clock.advance(30.0)

@@ -126,6 +126,8 @@ def build_chain(resource_type: ResourceInfo, verb: str, subresource: str, config
     validators = _keep_enabled(_find_validators(group_resource, verb, subresource, config), config)
     if config.board_annotations and group_resource in board_annotations.ANNOTATION_PATHS:
         validators.insert(0, board_annotations.validate)  # Subresource writes can also change annotations.
+    if config.sim_annotations and group_resource in sim_annotations.ANNOTATION_PATHS:
+        validators.insert(0, sim_annotations.validate)
     checks_namespace = verb == "create" and resource_type.namespaced and "NamespaceLifecycle" in config.plugins
     has_quota = "ResourceQuota" in config.plugins
     if subresource:
@@ -213,10 +215,8 @@ def _select_simulation_warnings(
 ) -> list[WarningCollector]:
     group_resource = resource_type.group_resource
     collectors: list[WarningCollector] = []
-    if config.annotation_warnings:
-        collectors.append(
-            lambda obj, old, context: sim_annotations.collect_warnings(group_resource, resource_type.kind, obj, old)
-        )
+    if config.annotation_warnings and group_resource in pod_security.POD_TEMPLATE_PATHS:
+        collectors.append(sim_annotations.collect_placement_warnings)
     if config.annotation_warnings and group_resource == PODS and verb == "create":
         collectors.append(lambda obj, old, context: sim_annotations.collect_completion_warnings(obj, context, config))
     if config.board_annotations and group_resource in board_annotations.ANNOTATION_PATHS:

@@ -27,7 +27,8 @@ class AdmissionConfig:
         unreconciled_warnings: Warn on the creation of objects that no controller acts on.
         controllers: Names of the running controllers, whose kinds need no such warning.
         storage_provisioners: The further provisioners that are simulated, whose claims need no warning.
-        annotation_warnings: Warn about invalid simulator annotations, and about pods that never exit without one.
+        sim_annotations: Reject simulator annotations with an unknown name or an invalid value.
+        annotation_warnings: Warn about misplaced simulator annotations, and about pods that never exit without one.
         may_exit_by_itself: Tells whether a pod's container, given its behavior, may exit because of its command.
         quota_by_status: Read limits and usage from each quota's status instead of counting objects.
         quota_recount: Count objects even with `quota_by_status`, because the status can lag other replicas' writes.
@@ -45,6 +46,7 @@ class AdmissionConfig:
     unreconciled_warnings: bool = False
     controllers: frozenset[str] = frozenset()
     storage_provisioners: frozenset[str] = frozenset()
+    sim_annotations: bool = False
     annotation_warnings: bool = False
     may_exit_by_itself: Callable[[JsonObject, JsonObject, ContainerBehavior | None], bool] = field(
         default=lambda pod, container, behavior: False, compare=False

@@ -1,52 +1,62 @@
-"""Warn about simulator annotations that are misspelled, malformed, misplaced or missing.
+"""Reject simulator annotations that are misspelled or malformed, and warn about misplaced or missing ones.
 
 The annotations are defined in `apis/sim/annotations.py`.
 """
 
 from __future__ import annotations
 
-from typing import Any
-
+from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.group_resources import NODES, PODS
-from kube32_sim.apimachinery.meta import get_annotations, get_labels
+from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_nested
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim import GROUP
-from kube32_sim.apis.sim.annotations import KNOWN_ANNOTATIONS, RUN_SECONDS, is_job_or_hook_pod, validate_sim_annotations
+from kube32_sim.apis.sim.annotations import KNOWN_ANNOTATIONS, RUN_SECONDS, find_annotation_problem, is_job_or_hook_pod
 from kube32_sim.apis.sim.container_behaviors import PLURAL, ContainerBehavior, parse_container_behavior
 from kube32_sim.apiserver.admission.plugins.config import AdmissionConfig
 from kube32_sim.apiserver.admission.plugins.pod_security import POD_TEMPLATE_PATHS
 
-_KINDS = {PODS: "Pod", NODES: "Node"}
+_OWN_PATH = "metadata.annotations"
+ANNOTATION_PATHS = {
+    PODS: _OWN_PATH,
+    NODES: _OWN_PATH,
+    **{resource: ".".join((*path, _OWN_PATH)) for resource, path in POD_TEMPLATE_PATHS.items()},
+}
+"""Where each resource has the annotations that a kubelet acts on."""
 
 
-def collect_warnings(group_resource: tuple[str, str], kind: str, obj: JsonObject, old: JsonObject | None) -> list[str]:
-    """Return the warnings for a new object, or the warnings that an update introduces."""
-    problems = _collect_annotation_warnings(group_resource, kind, obj)
-    if old is None or not problems:
-        return problems
-    old_problems = _collect_annotation_warnings(group_resource, kind, old)
-    return [problem for problem in problems if problem not in old_problems]
+def validate(obj: JsonObject, old: JsonObject | None, context: WriteContext) -> None:
+    """Raise a 422 ApiError if a client adds or changes an annotation, and its name is unknown or its value invalid.
+
+    A workload from a store or snapshot may have such an annotation. It can be updated, and its controller may copy it.
+    """
+    if context.user.is_builtin:
+        return
+    resource_type = context.resource_type
+    path = ANNOTATION_PATHS[resource_type.group_resource]
+    kind = "Node" if resource_type.group_resource == NODES else "Pod"
+    previous = get_nested(old, path) or {}
+    causes = errors.collect_field_errors(
+        lambda: [
+            errors.invalid_value(path, name, problem)
+            for name, text in (get_nested(obj, path) or {}).items()
+            if previous.get(name) != text and (problem := find_annotation_problem(kind, name, text))
+        ]
+    )
+    if causes:
+        raise errors.invalid(resource_type.group, resource_type.kind, obj["metadata"].get("name", ""), causes)
 
 
-def _collect_annotation_warnings(group_resource: tuple[str, str], kind: str, obj: JsonObject) -> list[str]:
-    if group_resource in _KINDS:
-        return validate_sim_annotations(_KINDS[group_resource], obj["metadata"])
-    path = POD_TEMPLATE_PATHS.get(group_resource)
-    if path is None:
-        return []
-    annotations = obj["metadata"].get("annotations") or {}
-    field_path = ".".join((*path, "metadata.annotations"))
-    misplaced = [
-        f"annotation {name} has no effect on a {kind}; move it to {field_path}"
-        for name in annotations
-        if name in KNOWN_ANNOTATIONS["Pod"]
+def collect_placement_warnings(obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
+    """Return a warning for each annotation for pods that a write adds to a workload instead of to its template."""
+    resource_type = context.resource_type
+    path = ANNOTATION_PATHS[resource_type.group_resource]
+    previous = get_nested(old, _OWN_PATH) or {}
+    return [
+        f"annotation {name} has no effect on a {resource_type.kind}; move it to {path}"
+        for name in get_annotations(obj)
+        if name in KNOWN_ANNOTATIONS["Pod"] and name not in previous
     ]
-    template: Any = obj
-    for key in path:
-        template = (template or {}).get(key)
-    template_problems = validate_sim_annotations("Pod", (template or {}).get("metadata") or {})
-    return misplaced + [f"{field_path}: {problem}" for problem in template_problems]
 
 
 def collect_completion_warnings(pod: JsonObject, context: WriteContext, config: AdmissionConfig) -> list[str]:

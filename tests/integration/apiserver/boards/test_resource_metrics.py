@@ -81,6 +81,7 @@ async def test_malformed_sample_names_the_field_and_stores_nothing(send):
 
 
 @pytest.mark.parametrize(("profile", "kib"), [("kube32", 16), ("kubernetes", 8)])
+@pytest.mark.usefixtures("allow_invalid_sim_annotations")
 async def test_simulated_usage_follows_the_requests_unless_annotated(profile, kib):
     async def read(plural):
         items = (await cluster.client.list(Resource("metrics.k8s.io", "v1beta1", plural))).items

@@ -44,10 +44,7 @@ def test_annotation_values_are_validated(kind: str, name: str, good: list[str], 
 def test_unknown_or_misplaced_annotation_is_reported() -> None:
     annotations = {PREFIX + "run-secs": "1", PREFIX + "log": "x"}
     (problem,) = sim_annotations.validate_sim_annotations("Pod", {"annotations": annotations})
-    assert (
-        problem == f"annotation {PREFIX}run-secs is not recognized on a Pod; supported annotations: "
-        f"{', '.join(sim_annotations.KNOWN_ANNOTATIONS['Pod'])}"
-    )
+    assert problem == f'annotation {PREFIX}run-secs is not recognized on a Pod; did you mean "{PREFIX}run-seconds"?'
     (problem,) = sim_annotations.validate_sim_annotations("Node", {"annotations": {PREFIX + "run-seconds": "1"}})
     assert problem == f"annotation {PREFIX}run-seconds belongs on a Pod, not on a Node"
     for metadata in ({}, {"annotations": None}, {"annotations": {"other/fault": "x"}}):

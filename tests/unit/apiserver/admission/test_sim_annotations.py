@@ -1,9 +1,10 @@
-"""Test the warnings about `sim.kube32.io` annotations."""
+"""Test the admission of `sim.kube32.io` annotations."""
 
 from __future__ import annotations
 
 import pytest
 
+from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig
 from kube32_sim.apiserver.admission.plugins.pod_security import POD_TEMPLATE_PATHS
@@ -16,7 +17,7 @@ from tests.support.strategies import TABLE
 from tests.unit.apiserver.admission.helpers import context, mutated
 
 PODS, NODES, DEPLOYMENTS, JOBS = ("", "pods"), ("", "nodes"), ("apps", "deployments"), ("batch", "jobs")
-WARNINGS_ENABLED = AdmissionConfig(annotation_warnings=True)
+WARNINGS_ENABLED = AdmissionConfig(sim_annotations=True, annotation_warnings=True)
 PREFIX = "sim.kube32.io/"
 
 
@@ -33,17 +34,34 @@ def warnings_for(
 ) -> list[str]:
     group, plural = group_resource
     verb = "create" if old is None else "update"
-    return admission.collect_warnings(verb, obj, old, context(plural, group=group), config)
+    write_context = context(plural, group=group)
+    admission.validate(verb, obj, old, write_context, config)
+    return admission.collect_warnings(verb, obj, old, write_context, config)
 
 
-def test_invalid_annotation_warns_only_when_new_or_changed() -> None:
+@pytest.mark.parametrize(
+    ("annotations", "problem"),
+    [
+        ({"exitcode": "1"}, 'is not recognized on a Pod; did you mean "sim.kube32.io/exit-code"?'),
+        ({"xyzzy": "1"}, "is not recognized on a Pod; supported annotations: sim.kube32.io/run-seconds, "),
+        ({"exit_code": "256"}, "is not an exit code between 0 and 255: '256'"),
+        ({"runs_as": "esp32"}, "belongs on a Node, not on a Pod"),
+    ],
+)
+def test_unknown_or_invalid_annotation_is_rejected(annotations: dict[str, str], problem: str) -> None:
+    with pytest.raises(ApiError) as raised:
+        warnings_for(PODS, pod(**annotated(**annotations)))
+    assert raised.value.code == 422
+    assert problem in raised.value.message
+
+
+def test_invalid_annotation_is_rejected_only_when_new_or_changed() -> None:
     bad = pod(**annotated(run_seconds="soon", exit_code="3"))
-    (text,) = warnings_for(PODS, bad)
-    assert "run-seconds is not a number of seconds or \"forever\": 'soon'" in text
     assert warnings_for(PODS, bad, old=bad) == []
-    assert warnings_for(PODS, bad, old=pod(**annotated(run_seconds="later"))) == [text]
-    assert warnings_for(PODS, pod(**annotated(run_seconds="1"))) == []
-    assert len(warnings_for(NODES, {"metadata": annotated(fault="broken")}, {"metadata": {"name": "n"}})) == 1
+    with pytest.raises(ApiError, match="is not a number of seconds"):
+        warnings_for(PODS, bad, old=pod(**annotated(run_seconds="later")))
+    with pytest.raises(ApiError, match="is not one of partitioned"):
+        warnings_for(NODES, {"metadata": annotated(fault="broken")}, {"metadata": {"name": "n"}})
 
 
 @pytest.mark.parametrize("group_resource", POD_TEMPLATE_PATHS, ids="/".join)
@@ -52,8 +70,8 @@ def test_pod_template_annotations_are_validated(group_resource: tuple[str, str])
     obj: JsonObject = pod(**annotated(log_text="x"))
     for key in reversed(path):
         obj = {key: obj}
-    (text,) = warnings_for(group_resource, {"metadata": {"name": "w"}, **obj})
-    assert text.startswith(f"{'.'.join(path)}.metadata.annotations: annotation {PREFIX}log-text is not recognized")
+    with pytest.raises(ApiError, match=f'{".".join(path)}.metadata.annotations: Invalid value: "{PREFIX}log-text"'):
+        warnings_for(group_resource, {"metadata": {"name": "w"}, **obj})
     (text,) = warnings_for(group_resource, {"metadata": annotated(log="x")})
     kind = TABLE.get_by_group_resource(group_resource).kind
     assert text == f"annotation {PREFIX}log has no effect on a {kind}; move it to {'.'.join(path)}.metadata.annotations"

@@ -20,6 +20,7 @@ from kube32_sim.apimachinery.patch.three_way import build_patch
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer import field_validation
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.users import ADMIN
 from kube32_sim.apis.apiextensions.decoding import decode_custom_resource
 from kube32_sim.apis.builtin import get_deprecation_warning
 from kube32_sim.apiserver.registry.field_manager import format_last_applied
@@ -126,6 +127,7 @@ class Applier:
         self._received_warnings: list[str] = []
         self._client = cluster.client.with_identity(
             "kubectl-client-side-apply",
+            ADMIN,
             strict=cluster.is_strict,
             warn=lambda resource_type, name, texts: self._received_warnings.extend(texts),
         )
