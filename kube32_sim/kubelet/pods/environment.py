@@ -1,4 +1,4 @@
-"""Check that the ConfigMaps, Secrets and keys that a pod's variables refer to exist."""
+"""Check that the ConfigMaps, Secrets and keys that a pod's variables refer to exist, and that they can be expanded."""
 
 from __future__ import annotations
 
@@ -8,10 +8,11 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import Client, Resource
 from kube32_sim.kubelet.pods.missing_objects import handle_missing_object
-from kube32_sim.kubelet.runtime.pod_data import PodData
+from kube32_sim.kubelet.runtime.pod_data import PodData, list_expanded_words
 from kube32_sim.kubelet.runtime.pod_runtime import PodRuntime
 from kube32_sim.kubelet.state.rejection import CONFIG_ERROR, Rejection
 
+_FEW_SOURCES = 15  # Each ConfigMap or Secret has at most 1 MiB, so this many stay within the limit.
 _KINDS = {
     "configMapRef": "ConfigMap",
     "configMapKeyRef": "ConfigMap",
@@ -21,7 +22,7 @@ _KINDS = {
 
 
 async def check_environment(runtime: PodRuntime, pod: JsonObject) -> tuple[Rejection, ...]:
-    """Check the ConfigMaps, Secrets and keys that a pod's variables require, and the sub-paths that use the variables.
+    """Check the ConfigMaps, Secrets and keys that a pod's variables require, and the expansion of the variables.
 
     Return one rejection for each container that cannot be configured. Secrets that the simulator assumes to exist never
     cause a rejection. The data that was read becomes `environment_sources` in the pod's record.
@@ -33,12 +34,23 @@ async def check_environment(runtime: PodRuntime, pod: JsonObject) -> tuple[Rejec
             problem = ""
             if "env" in container or "envFrom" in container:
                 problem = await _check_references(runtime, container, sources)
-            if not problem and any("subPathExpr" in mount for mount in container.get("volumeMounts") or ()):
-                problem = await PodData(runtime).check_sub_paths(container)
+            has_sub_paths = any("subPathExpr" in mount for mount in container.get("volumeMounts") or ())
+            if not problem and (has_sub_paths or _may_be_too_large(container)):
+                problem = await PodData(runtime).check_expansion(container, with_services=has_sub_paths)
             if problem:
                 rejections.append(Rejection(CONFIG_ERROR, problem, container["name"]))
     runtime.record.environment_sources = sources or None
     return tuple(rejections)
+
+
+def _may_be_too_large(container: JsonObject) -> bool:
+    """Return whether a container can repeat a value, which is the only way for its variables to exceed their limit."""
+    variables = container.get("env") or ()
+    sources = container.get("envFrom") or ()
+    if len(variables) + len(sources) > _FEW_SOURCES and (sources or any("valueFrom" in each for each in variables)):
+        return True
+    texts = (*(variable.get("value") or "" for variable in variables), *list_expanded_words(container))
+    return any("prefix" in source for source in sources) or any("$(" in text for text in texts)
 
 
 async def _check_references(

@@ -86,11 +86,13 @@ class Environment(NamedTuple):
         variables: None is a value that is unknown, such as one in a Secret that is only assumed to exist.
         is_complete: The manifest sets no other variables. It may if `envFrom` names such a Secret.
         secret_names: The variables whose values come from a Secret, wholly or in part.
+        is_too_large: The variables exceed `MAX_EXPANDED_CHARACTERS`, so all of them count as unknown.
     """
 
     variables: dict[str, str | None]
     is_complete: bool
     secret_names: Collection[str] = ()
+    is_too_large: bool = False
 
     @property
     def public_variables(self) -> dict[str, str | None]:

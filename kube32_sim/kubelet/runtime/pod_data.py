@@ -1,11 +1,11 @@
-"""Read what a pod's variables and volumes refer to, and expand `$(VAR)` references."""
+"""Read what a pod's variables and volumes refer to."""
 
 from __future__ import annotations
 
 import base64
 import json
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from functools import lru_cache
 
 from kube32_sim.apimachinery import quantity
@@ -20,27 +20,18 @@ from kube32_sim.kubelet.runtime.interface import Environment
 from kube32_sim.kubelet.runtime.mounted_sources import DataResource
 from kube32_sim.kubelet.runtime.pod_handle import PodHandle
 from kube32_sim.kubelet.runtime.records import AttemptRecord
+from kube32_sim.kubelet.runtime.references import (
+    MAX_EXPANDED_CHARACTERS,
+    TOO_LARGE_MSG,
+    count_inserted_characters,
+    expand_references,
+    find_expansion_obstacle,
+    list_references,
+)
 
-_REFERENCE = re.compile(r"\$\$|\$\(([^)]*)\)")
 _SUBSCRIPT = re.compile(r"metadata\.(labels|annotations)\['(.*)'\]")
 # Like upstream's kubelet, renew a ServiceAccount token once this fraction of its lifetime has passed.
 _TOKEN_RENEWAL_FRACTION = 0.8
-
-
-def expand_references(text: str, variables: Mapping[str, str | None]) -> str:
-    """Replace `$(NAME)` with the variable's value and `$$` with `$`. Keep references to other variables."""
-
-    def expand(match: re.Match[str]) -> str:
-        value = "$" if match[1] is None else variables.get(match[1])
-        return match[0] if value is None else value
-
-    return _REFERENCE.sub(expand, text)
-
-
-def find_unknown_reference(words: Iterable[str], variables: Mapping[str, str | None]) -> str:
-    """Return why `expand_references` cannot expand some words, as a clause that can follow "because", or ""."""
-    names = (name for word in words for name in _REFERENCE.findall(word))
-    return next((f"the value of $({name}) is unknown" for name in names if variables.get(name, "") is None), "")
 
 
 class PodData:
@@ -112,7 +103,7 @@ class PodData:
         if match := _SUBSCRIPT.fullmatch(path):
             return str((pod["metadata"].get(match[1]) or {}).get(match[2], ""))
         if path in ("status.podIP", "status.podIPs"):
-            # `check_sub_paths` expands variables before the pod has an address, and any address gives it the same
+            # `check_expansion` expands variables before the pod has an address, and any address gives it the same
             # result.
             return self._owner.pod_ip or "0.0.0.0"
         if path in ("status.hostIP", "status.hostIPs"):
@@ -146,15 +137,19 @@ class PodData:
         allocatable: dict[str, str] = get_nested(node, "status.allocatable") or {}
         return allocatable.get(resource)
 
-    async def check_sub_paths(self, container: JsonObject) -> str:
-        """Return why a `subPathExpr` of a container does not expand to a path inside its volume, or ""."""
-        environment = await self.read_environment(container)
+    async def check_expansion(self, container: JsonObject, *, with_services: bool) -> str:
+        """Return why a container's references expand to too much text, or to a sub-path outside its volume, or ""."""
+        environment = await self.read_environment(container, with_services=with_services)
         variables = environment.variables
-        for mount in container["volumeMounts"] if environment.is_complete else ():
+        mounts = container.get("volumeMounts") or ()
+        inserted = count_inserted_characters(list_expanded_words(container), variables)
+        if environment.is_too_large or inserted > MAX_EXPANDED_CHARACTERS:
+            return TOO_LARGE_MSG
+        for mount in mounts if environment.is_complete else ():
             expression = mount.get("subPathExpr") or ""
-            if find_unknown_reference([expression], variables):
+            if find_expansion_obstacle([expression], variables):
                 continue
-            if missing := {name for name in _REFERENCE.findall(expression) if name and not variables.get(name)}:
+            if missing := {name for name in list_references(expression) if not variables.get(name)}:
                 return f"missing value for {', '.join(sorted(missing))}"
             path = expand_references(expression, variables)
             shown = expand_references(expression, environment.public_variables)
@@ -171,12 +166,24 @@ class PodData:
         variables: dict[str, str | None] = {**await self._read_service_variables(started)} if with_services else {}
         is_complete = True
         secret_names: set[str] = set()
+        size = 0
+        objects: dict[tuple[DataResource, str, bool], Mapping[str, str | None]] = {}
+
+        async def read_once(resource: DataResource, reference: JsonObject) -> Mapping[str, str | None]:
+            key = (resource, reference.get("name", ""), bool(reference.get("optional")))
+            if key not in objects:
+                objects[key] = await self._read_values(resource, reference, started)
+            return objects[key]
+
         for source in container.get("envFrom") or ():
             resource: DataResource = "configmaps" if source.get("configMapRef") else "secrets"
-            reference = source.get("configMapRef") or source.get("secretRef") or {}
-            values = await self._read_values(resource, reference, started)
+            values = await read_once(resource, source.get("configMapRef") or source.get("secretRef") or {})
             is_complete &= UNKNOWN_KEYS not in values
-            added = {source.get("prefix", "") + key: value for key, value in values.items() if key != UNKNOWN_KEYS}
+            prefix = source.get("prefix", "")
+            size += sum(len(prefix) + len(key) + len(value or "") for key, value in values.items())
+            if size > MAX_EXPANDED_CHARACTERS:
+                return _build_oversized_environment(container)
+            added = {prefix + key: value for key, value in values.items() if key != UNKNOWN_KEYS}
             variables |= added
             if resource == "secrets":
                 secret_names.update(added)
@@ -184,20 +191,24 @@ class PodData:
             name = variable["name"]
             source = variable.get("valueFrom")
             text = variable.get("value") or ""
-            if get_nested(variable, "valueFrom.secretKeyRef") or secret_names.intersection(_REFERENCE.findall(text)):
+            if get_nested(variable, "valueFrom.secretKeyRef") or secret_names.intersection(list_references(text)):
                 secret_names.add(name)
             if not source:
-                is_unknown = find_unknown_reference([text], variables)
+                if size + count_inserted_characters([text], variables) > MAX_EXPANDED_CHARACTERS:
+                    return _build_oversized_environment(container)
+                is_unknown = find_expansion_obstacle([text], variables)
                 variables[name] = None if is_unknown else expand_references(text, variables)
             elif reference := source.get("configMapKeyRef") or source.get("secretKeyRef"):
-                resource = "configmaps" if source.get("configMapKeyRef") else "secrets"
-                values = await self._read_values(resource, reference, started)
+                values = await read_once("configmaps" if source.get("configMapKeyRef") else "secrets", reference)
                 if reference["key"] in values or UNKNOWN_KEYS in values or not reference.get("optional"):
                     variables[name] = values.get(reference["key"])
             elif source.get("fileKeyRef"):
                 variables[name] = None
             else:
                 variables[name] = await self.read_downward_value(source, container["name"])
+            size += len(variables.get(name) or "")
+            if size > MAX_EXPANDED_CHARACTERS:
+                return _build_oversized_environment(container)
         return Environment(variables, is_complete, tuple(secret_names))
 
     async def _read_values(
@@ -240,6 +251,17 @@ class PodData:
                 )
                 variables |= _format_service_variables(get_name(service), spec.get("clusterIP"), ports)
         return variables
+
+
+def list_expanded_words(container: JsonObject) -> list[str]:
+    """Return the texts other than variables in which a container's start expands references."""
+    sub_paths = (mount.get("subPathExpr") or "" for mount in container.get("volumeMounts") or ())
+    return [*(container.get("command") or ()), *(container.get("args") or ()), *sub_paths]
+
+
+def _build_oversized_environment(container: JsonObject) -> Environment:
+    names = (variable["name"] for variable in container.get("env") or ())
+    return Environment(dict.fromkeys(names), is_complete=False, is_too_large=True)
 
 
 def _raise_if_temporary(error: ApiError) -> None:

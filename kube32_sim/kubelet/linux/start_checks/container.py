@@ -25,7 +25,7 @@ from kube32_sim.kubelet.linux.start_checks.paths import clean_path, has_long_nam
 from kube32_sim.kubelet.runtime import commands
 from kube32_sim.kubelet.runtime.interface import Environment, RuntimeView, get_security_setting, iter_containers
 from kube32_sim.kubelet.runtime.mounted_sources import SourceVersions
-from kube32_sim.kubelet.runtime.pod_data import expand_references
+from kube32_sim.kubelet.runtime.references import expand_words
 from kube32_sim.kubelet.runtime.sources import Description
 from kube32_sim.kubelet.runtime.stock_images import find_stock_image
 from kube32_sim.kubelet.state.pod import INVALID_IMAGE_NAME, format_pod
@@ -140,7 +140,7 @@ def _check_process(inputs: ContainerInputs, files: Filesystem, context: JsonObje
         yield from process.check_working_directory(files, directory)
     # Without `command`, the arguments go to the image's entrypoint, which is known only for the stock images.
     known = commands.find_command(spec) if spec.get("command") or files.image else None
-    command = [expand_references(word, variables) for word in known or ("entrypoint", *(spec.get("args") or ()))]
+    command = expand_words(known or ("entrypoint", *(spec.get("args") or ())), variables)
     if inputs.description != "program":
         is_resolved = "$(" not in command[0] and variables.get("PATH", "") is not None
         if known and is_resolved:

@@ -19,7 +19,8 @@ from kube32_sim.kubelet.linux.start_checks.host_paths import NODE_PATHS
 from kube32_sim.kubelet.linux.start_checks.paths import clean_path, is_within, list_parents
 from kube32_sim.kubelet.runtime.interface import Environment, find_volume, iter_containers
 from kube32_sim.kubelet.runtime.mounted_sources import SourceVersions, get_source_key, iter_projection_sources
-from kube32_sim.kubelet.runtime.pod_data import decode_keys, expand_references
+from kube32_sim.kubelet.runtime.pod_data import decode_keys
+from kube32_sim.kubelet.runtime.references import expand_references
 from kube32_sim.kubelet.runtime.stock_images import StockImage
 
 _NETWORK_FILES = ("/etc/hosts", "/etc/hostname", "/etc/resolv.conf")

@@ -18,8 +18,8 @@ from kube32_sim.kubelet.linux.start_checks.findings import (
 )
 from kube32_sim.kubelet.linux.start_checks.paths import clean_path
 from kube32_sim.kubelet.runtime.interface import Environment
-from kube32_sim.kubelet.runtime.pod_data import expand_references
 from kube32_sim.kubelet.runtime.program import StartFailure
+from kube32_sim.kubelet.runtime.references import expand_references
 from kube32_sim.kubelet.runtime.stock_images import DEFAULT_PATH
 
 # Linux refuses to start a program if one argument, or one variable in the form NAME=value, is longer than this.

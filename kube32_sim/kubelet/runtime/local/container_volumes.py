@@ -22,9 +22,10 @@ from kube32_sim.kubelet.runtime.local.files import Workspace, join_inside
 from kube32_sim.kubelet.runtime.local.helper.mounts import Mount, is_below
 from kube32_sim.kubelet.runtime.local.process import LaunchError
 from kube32_sim.kubelet.runtime.mounted_sources import SourceKey, list_mounted_sources
-from kube32_sim.kubelet.runtime.pod_data import PodData, expand_references
+from kube32_sim.kubelet.runtime.pod_data import PodData
 from kube32_sim.kubelet.runtime.pod_handle import PodHandle
 from kube32_sim.kubelet.runtime.records import AttemptRecord
+from kube32_sim.kubelet.runtime.references import expand_references
 from kube32_sim.kubelet.runtime.scripts.inputs import ProjectedFile, Projection
 from kube32_sim.kubelet.runtime.scripts.projections import read_projection
 from kube32_sim.kubelet.runtime.unsimulated import format_message

@@ -38,7 +38,6 @@ from kube32_sim.kubelet.runtime.local.services import (
     format_problem,
 )
 from kube32_sim.kubelet.runtime.network_files import get_hostname
-from kube32_sim.kubelet.runtime.pod_data import expand_references
 from kube32_sim.kubelet.runtime.pod_handle import PodHandle
 from kube32_sim.kubelet.runtime.program import (
     MAX_TERMINATION_MESSAGE_LENGTH,
@@ -47,6 +46,7 @@ from kube32_sim.kubelet.runtime.program import (
     ProgramListener,
 )
 from kube32_sim.kubelet.runtime.records import AttemptRecord
+from kube32_sim.kubelet.runtime.references import TOO_LARGE_MSG, expand_words
 from kube32_sim.kubelet.runtime.unsimulated import Notice, format_message, is_task
 from kube32_sim.storage.logs import Stream
 
@@ -322,14 +322,16 @@ class LocalProgram:
         )
 
     def _build_command(self, variables: Mapping[str, str]) -> list[str]:
-        command = [*self._rule.command, *(expand_references(word, variables) for word in self._list_manifest_words())]
+        command = [*self._rule.command, *expand_words(self._list_manifest_words(), variables)]
         if self._working_dir_in_volume and self._rule.command and "/" in command[0]:
             # A rule's program, such as ./manager, is on the host even if it runs in a volume.
             command[0] = os.path.join(self._rule.working_dir, command[0])
         return command
 
     async def _read_variables(self) -> dict[str, str]:
-        variables, is_complete, secret_names = await self._data.read_environment(self._spec)
+        variables, is_complete, secret_names, is_too_large = await self._data.read_environment(self._spec)
+        if is_too_large:
+            raise LaunchError(TOO_LARGE_MSG)
         mounts = self._spec.get("volumeMounts") or ()
         program = [*self._rule.command, *self._list_manifest_words()][0]
         paths = " ".join([program, *(mount.get("subPathExpr") or "" for mount in mounts)])

@@ -13,10 +13,11 @@ from kube32_sim.client import UnreachableError
 from kube32_sim.kubelet.runtime import unsimulated
 from kube32_sim.kubelet.runtime.container_ids import compute_digest
 from kube32_sim.kubelet.runtime.interface import HookKind, ProbeResult, find_volume
-from kube32_sim.kubelet.runtime.pod_data import PodData, expand_references, find_unknown_reference
+from kube32_sim.kubelet.runtime.pod_data import PodData
 from kube32_sim.kubelet.runtime.pod_handle import PodHandle
 from kube32_sim.kubelet.runtime.program import ProgramListener
 from kube32_sim.kubelet.runtime.records import AttemptRecord
+from kube32_sim.kubelet.runtime.references import expand_words, find_expansion_obstacle
 from kube32_sim.kubelet.runtime.scripts.files import create_shell_state
 from kube32_sim.kubelet.runtime.scripts.inputs import ShellInputs
 from kube32_sim.kubelet.runtime.scripts.projections import read_projection
@@ -112,12 +113,12 @@ class ContainerShell:
     async def run_probe(self, command: Sequence[str], timeout: float) -> ProbeResult | str:
         """Run an exec probe for at most `timeout` seconds. Return its result, or why it is not simulated."""
         state = self.open(await self.read_inputs())
-        if obstacle := find_unknown_reference(command, state.variables):
+        if obstacle := find_expansion_obstacle(command, state.variables):
             return obstacle
         now = self._owner.clock.now()
         deadline = now + timeout
         output = bytearray()
-        expanded = [expand_references(word, state.variables) for word in command]
+        expanded = expand_words(command, state.variables)
         session = Session(state.container, expanded, now, template=command)
         session.needs_exit_code = False
         scheduled = self.schedule(session)

@@ -12,9 +12,9 @@ from kube32_sim.apimachinery.quantity import parse_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.kubelet.runtime import network_files
 from kube32_sim.kubelet.runtime.interface import find_volume, get_security_setting
-from kube32_sim.kubelet.runtime.pod_data import expand_references
 from kube32_sim.kubelet.runtime.pod_handle import PodHandle
 from kube32_sim.kubelet.runtime.records import AttemptRecord
+from kube32_sim.kubelet.runtime.references import expand_references
 from kube32_sim.kubelet.runtime.scripts.inputs import Projection, ShellInputs
 from kube32_sim.kubelet.runtime.scripts.state import TERMINATION_LOG, LazyVolume, ShellState
 from kube32_sim.kubelet.runtime.stock_images import (

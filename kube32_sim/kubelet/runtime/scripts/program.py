@@ -12,10 +12,10 @@ from kube32_sim.apimachinery.remote_command import ProcessStreams
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.kubelet.runtime import commands
 from kube32_sim.kubelet.runtime.interface import START_ERROR
-from kube32_sim.kubelet.runtime.pod_data import expand_references, find_unknown_reference
 from kube32_sim.kubelet.runtime.pod_handle import PodHandle
 from kube32_sim.kubelet.runtime.program import RUNC_ERROR_PREFIX, START_ERROR_EXIT_CODE, ProgramExit, ProgramListener
 from kube32_sim.kubelet.runtime.records import AttemptRecord
+from kube32_sim.kubelet.runtime.references import expand_words, find_expansion_obstacle
 from kube32_sim.kubelet.runtime.scripts.container_shell import ContainerShell, forward_input
 from kube32_sim.kubelet.runtime.scripts.runner import ScheduledSession
 from kube32_sim.kubelet.runtime.scripts.state import ShellState
@@ -82,11 +82,11 @@ class ShellProgram:
         inputs = await self._shell.read_inputs(is_starting=not record.lacks_history)
         self._starting = None
         variables = inputs.environment.variables
-        if obstacle := find_unknown_reference(words, variables):
+        if obstacle := find_expansion_obstacle(words, variables):
             self._end_startup(is_waiting=False)
             self._listener.give_up(obstacle)
             return
-        command = [expand_references(word, variables) for word in words]
+        command = expand_words(words, variables)
         seconds = commands.find_sleep_time(command)
         if seconds is not None and self._can_defer(variables):
             self._defer(command, record.attempt.started_at + seconds)
