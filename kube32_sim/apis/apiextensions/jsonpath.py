@@ -10,9 +10,12 @@ from collections.abc import Callable, Iterator, Sequence
 from operator import eq, ge, gt, le, lt, ne
 from typing import Any
 
+from kube32_sim.apimachinery.serializer.jsontext import count_values
 from kube32_sim.apimachinery.util.integers import parse_clamped
 
-Step = Callable[[Any], Iterator[Any]]
+MAX_LENGTH = 4096  # characters
+# Each `..` or union multiplies the matches, so a short path can have exponentially many.
+BASE_VISITS, VISITS_PER_VALUE, MAX_VISITS = 1000, 20, 1_000_000
 
 _FIELD = re.compile(r"\.((?:\\.|[^.\[\]\\ ])+)")
 _QUOTED = re.compile(r"\['((?:\\'|[^'])*)'\]|\[\"((?:\\\"|[^\"])*)\"\]")
@@ -27,12 +30,40 @@ class JSONPathError(ValueError):
     """A JSONPath expression is malformed."""
 
 
+class JSONPathLimitError(JSONPathError):
+    """A JSONPath expression is too long, or needs too much work for an object."""
+
+
+class _Budget:
+    """Counts the values that the evaluation of a path visits in `root`."""
+
+    def __init__(self, root: Any) -> None:
+        self._root = root
+        self._visits = 0
+        self._limit = BASE_VISITS
+
+    def visit(self) -> None:
+        self._visits += 1
+        if self._visits == BASE_VISITS:  # Most paths end sooner, and need not pay for measuring the object.
+            self._limit = min(BASE_VISITS + VISITS_PER_VALUE * count_values(self._root), MAX_VISITS)
+        if self._visits > self._limit:
+            raise JSONPathLimitError(
+                f"the JSONPath exceeds the simulator's limit of {self._limit} steps for this object; "
+                "use fewer recursive descents (..) and unions"
+            )
+
+
+Step = Callable[[Any, _Budget], Iterator[Any]]
+
+
 class JSONPath:
     """A compiled JSONPath. Braces and the leading `$` are optional. Invalid syntax raises `JSONPathError`."""
 
     __slots__ = ("_steps", "text")
 
     def __init__(self, text: str) -> None:
+        if len(text) > MAX_LENGTH:
+            raise JSONPathLimitError(f"the JSONPath exceeds the simulator's limit of {MAX_LENGTH} characters")
         self.text = text
         inner = text.strip()
         if inner.startswith("{") and inner.endswith("}"):
@@ -40,10 +71,18 @@ class JSONPath:
         self._steps = tuple(_parse_steps(inner.removeprefix("$")))
 
     def find(self, value: Any) -> list[Any]:
-        """Return all values that match the path, in order."""
+        """Return all values that match the path, in order. Raise `JSONPathLimitError` if that is too much work."""
+        return self.find_within(value, _Budget(value))
+
+    def find_within(self, value: Any, budget: _Budget) -> list[Any]:
+        budget.visit()
         matches = [value]
         for step in self._steps:
-            matches = [inner for node in matches for inner in step(node)]
+            nodes, matches = matches, []
+            for node in nodes:
+                for inner in step(node, budget):
+                    budget.visit()
+                    matches.append(inner)
             if not matches:
                 break
         return matches
@@ -77,24 +116,26 @@ def _parse_quoted_field(match: re.Match[str]) -> Step:
 
 
 def _build_field_step(name: str) -> Step:
-    def step(value: Any) -> Iterator[Any]:
+    def step(value: Any, budget: _Budget) -> Iterator[Any]:
         if isinstance(value, dict) and name in value:
             yield value[name]
 
     return step
 
 
-def _iter_children(value: Any) -> Iterator[Any]:
+def _iter_children(value: Any, budget: _Budget) -> Iterator[Any]:
     if isinstance(value, dict):
         yield from value.values()
     elif isinstance(value, list):
         yield from value
 
 
-def _iter_descendants(value: Any) -> Iterator[Any]:
-    yield value
-    for inner in _iter_children(value):
-        yield from _iter_descendants(inner)
+def _iter_descendants(value: Any, budget: _Budget) -> Iterator[Any]:
+    pending = [value]
+    while pending:
+        node = pending.pop()
+        yield node
+        pending += reversed(list(_iter_children(node, budget)))
 
 
 def _parse_slice(match: re.Match[str]) -> Step:
@@ -105,7 +146,7 @@ def _parse_slice(match: re.Match[str]) -> Step:
     if part.step == 0:
         raise JSONPathError("step must be > 0")
 
-    def step(value: Any) -> Iterator[Any]:
+    def step(value: Any, budget: _Budget) -> Iterator[Any]:
         if isinstance(value, list):
             yield from value[part]
 
@@ -113,7 +154,7 @@ def _parse_slice(match: re.Match[str]) -> Step:
 
 
 def _build_index_step(index: int) -> Step:
-    def step(value: Any) -> Iterator[Any]:
+    def step(value: Any, budget: _Budget) -> Iterator[Any]:
         if isinstance(value, list) and -len(value) <= index < len(value):
             yield value[index]
 
@@ -123,9 +164,12 @@ def _build_index_step(index: int) -> Step:
 def _parse_filter(match: re.Match[str]) -> Step:
     predicate = _parse_condition(match.group(1).strip())
 
-    def step(value: Any) -> Iterator[Any]:
+    def step(value: Any, budget: _Budget) -> Iterator[Any]:
         if isinstance(value, list):
-            yield from (item for item in value if predicate(item))
+            for item in value:
+                budget.visit()
+                if predicate(item, budget):
+                    yield item
 
     return step
 
@@ -134,28 +178,28 @@ def _parse_union(match: re.Match[str]) -> Step:
     """Compile a union such as `[0,2]` or `['a','b']`."""
     parts = [JSONPath(f"[{part.strip()}]") for part in match.group(1).split(",")]
 
-    def step(value: Any) -> Iterator[Any]:
+    def step(value: Any, budget: _Budget) -> Iterator[Any]:
         for part in parts:
-            yield from part.find(value)
+            yield from part.find_within(value, budget)
 
     return step
 
 
-def _parse_condition(text: str) -> Callable[[Any], bool]:
+def _parse_condition(text: str) -> Callable[[Any, _Budget], bool]:
     match = _COMPARISON.fullmatch(text)
     if match is None:
         exists = _parse_operand(text)
-        return lambda item: bool(exists(item))
+        return lambda item, budget: bool(exists(item, budget))
     left = _parse_operand(match[1])
     operator = match[2]
     right = _parse_operand(match[3].strip())
     compare = _build_comparator(_COMPARATORS[operator])
-    return lambda item: compare(left(item), right(item))
+    return lambda item, budget: compare(left(item, budget), right(item, budget))
 
 
-def _parse_operand(text: str) -> Callable[[Any], Sequence[Any]]:
+def _parse_operand(text: str) -> Callable[[Any, _Budget], Sequence[Any]]:
     if text.startswith("@"):
-        return JSONPath(text[1:]).find
+        return JSONPath(text[1:]).find_within
     match = _LITERAL.fullmatch(text)
     if match is None:
         raise JSONPathError(f"unrecognized operand {text!r} in a JSONPath filter")
@@ -166,7 +210,7 @@ def _parse_operand(text: str) -> Callable[[Any], Sequence[Any]]:
         literal = float(number) if "." in number else parse_clamped(number)
     else:
         literal = single if single is not None else double
-    return lambda item: (literal,)
+    return lambda item, budget: (literal,)
 
 
 def _build_comparator(compare: Callable[[Any, Any], bool]) -> Callable[[Sequence[Any], Sequence[Any]], bool]:

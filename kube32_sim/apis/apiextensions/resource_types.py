@@ -18,7 +18,7 @@ from kube32_sim.apimachinery.tables import Age, Cell, ColumnDefinition, Columns
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.floats import format_float
 from kube32_sim.apimachinery.validation.meta import collect_finalizer_warnings
-from kube32_sim.apis.apiextensions.jsonpath import JSONPath, JSONPathError
+from kube32_sim.apis.apiextensions.jsonpath import JSONPath, JSONPathError, JSONPathLimitError
 from kube32_sim.apis.apiextensions.naming import get_effective_names
 from kube32_sim.apis.apiextensions.version import CrdState, CustomVersion, list_selectable_paths
 from kube32_sim.apis.printers.helpers import NAME
@@ -60,11 +60,19 @@ def _build_column_definition(column: JsonObject) -> ColumnDefinition:
 
 
 def _build_cell_reader(column: JsonObject) -> Callable[[JsonObject], Cell]:
-    path = JSONPath(column["jsonPath"])
+    """Return a function that reads a column's cell. Past a limit, only that cell shows an error."""
+    try:
+        path = JSONPath(column["jsonPath"])
+    except JSONPathLimitError as error:
+        message = f"<error: {error}>"
+        return lambda obj: message
     convert = _CONVERTERS.get(column["type"], _format_value)
 
     def read(obj: JsonObject) -> Cell:
-        matches = path.find(obj)
+        try:
+            matches = path.find(obj)
+        except JSONPathLimitError as error:
+            return f"<error: {error}>"
         return convert(matches[0]) if matches else None
 
     return read
