@@ -23,6 +23,7 @@ from kube32_sim.apis.cel.descriptors import collect_object_types
 from kube32_sim.apis.cel.literal_checks import check_literals, check_no_quoted_fields, needs_literal_check
 from kube32_sim.apis.cel.messages import CompileError, EvaluationError, translate_compile_error
 from kube32_sim.apis.cel.tree import SyntaxTree, decode
+from kube32_sim.apis.cel.type_growth import check_type_growth, needs_growth_check
 from kube32_sim.apis.cel.types import CelType, parse_type
 from kube32_sim.apis.cel.values import (
     OptionalValue,
@@ -73,7 +74,10 @@ class Environment:
         return self._get_result_type(self.compile_checked(expression))
 
     def _get_result_type(self, checked: library.Expression) -> CelType:
-        return parse_type(str(checked.return_type()), self._object_types)
+        try:
+            return parse_type(str(checked.return_type()), self._object_types)
+        except RuntimeError as error:  # The checker accepts a map whose keys are maps or lists, but cannot report it.
+            raise CompileError(translate_compile_error(str(error))) from None
 
     def compile_checked(self, expression: str) -> library.Expression:
         """Return the CEL library's type-checked expression, or raise `CompileError`."""
@@ -100,6 +104,8 @@ class Environment:
         if self._checker is None:
             self._checker = library.build_checker_environment(self.variables, bindings=self.bindings)
         try:
+            if needs_growth_check(expression):
+                check_type_growth(decode(self._checker.compile(expression, disable_check=True).serialize()).root)
             compiled = self._checker.compile(expression)
         except RuntimeError as error:
             raise CompileError(translate_compile_error(str(error))) from None

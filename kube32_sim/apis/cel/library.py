@@ -38,7 +38,7 @@ class Expression(Protocol):
 class LibraryEnvironment(Protocol):
     """An environment of the CEL library."""
 
-    def compile(self, expression: str) -> Expression: ...
+    def compile(self, expression: str, disable_check: bool = False) -> Expression: ...
 
 
 def build_checker_environment(variables: Mapping[str, CelType], *, bindings: bool = False) -> LibraryEnvironment:
