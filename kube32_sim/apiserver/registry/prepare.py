@@ -26,6 +26,7 @@ from kube32_sim.apimachinery.validation.meta import (
 from kube32_sim.apis.conversion import run_with_conversions
 from kube32_sim.apiserver.admission.request import CREATE, DELETE
 from kube32_sim.apiserver.registry import identity
+from kube32_sim.apiserver.registry.admission_loops import AdmissionLoopBreaker
 from kube32_sim.apiserver.registry.deletion import check_preconditions
 from kube32_sim.apiserver.registry.dynamic_admission import DynamicAdmission
 from kube32_sim.apiserver.registry.field_manager import FieldManager, ManagerInfo
@@ -53,6 +54,7 @@ class Preparer:
         self._ids = ids
         self._fields = fields
         self._dynamic_admission = dynamic_admission
+        self._loop_breaker = AdmissionLoopBreaker(store, clock)
 
     async def prepare(self, write: Write) -> None:
         """Set `write.obj` to the object to store. Raise KeyNotFoundError if there is no object to update or delete."""
@@ -66,7 +68,9 @@ class Preparer:
         await _run(self._build_object, write)
         if plan.has_dynamic_admission:
             admission = self._dynamic_admission.create_attempt(write)
-            write.obj = await admission.mutate()
+            admitted = await admission.mutate()
+            self._loop_breaker.check(write, admitted)
+            write.obj = admitted
             write.context.now = self._clock.now_rfc3339()  # A webhook can take many seconds.
         if plan.operation == CREATE:
             self._assign_identity(write)
