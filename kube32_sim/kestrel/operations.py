@@ -25,6 +25,9 @@ NO_POD = "error: no such pod"
 UNSCHEDULABLE = "error: unschedulable"
 
 DIGITS_PER_CHUNK = 4000
+MAX_BULK_NODES = 200_000
+MAX_BULK_PODS = 1_000_000
+MAX_PREFIX_CHARACTERS = 100_000_000  # in all the names of one bulk operation
 PROGRESS_INTERVAL = 256  # pods between progress reports in a bulk operation
 
 
@@ -162,6 +165,7 @@ class OperationRunner:
             raise InvalidOperationError(INVALID_ARGUMENTS, str(error)) from None
         if _has_name_conflict(params.prefix, params.count, self._cluster.table.nodes):
             raise OperationError(NODE_EXISTS)
+        _check_bulk_size(params.prefix, params.count, MAX_BULK_NODES)
         for node in generator.generate_nodes(params):
             self._cluster.add_node(node)
         self._progress(max(1, params.count))
@@ -175,6 +179,7 @@ class OperationRunner:
         cluster = self._cluster
         if _has_name_conflict(params.prefix, params.count, cluster.pods):
             raise OperationError(POD_EXISTS)
+        _check_bulk_size(params.prefix, params.count, MAX_BULK_PODS)
         evictions = cluster.evictions
         results = self._submit_all(params)
         bound = sum(result != UNSCHEDULABLE for _, result in results)
@@ -225,6 +230,16 @@ OPERATIONS: dict[str, tuple[Callable[..., Any], int]] = {
 def _check_name(name: Any) -> None:
     if not isinstance(name, str) or not name:
         raise InvalidOperationError(INVALID_ARGUMENTS, "name: must be a non-empty string")
+
+
+def _check_bulk_size(prefix: str, count: int, limit: int) -> None:
+    if count > limit:
+        problem = f"count exceeds the limit of {limit}"
+    elif count * len(prefix) > MAX_PREFIX_CHARACTERS:
+        problem = f"count times the length of prefix exceeds the limit of {MAX_PREFIX_CHARACTERS}"
+    else:
+        return
+    raise InvalidOperationError(f"error: {problem}", problem)
 
 
 def _has_name_conflict(prefix: str, count: int, names: dict[str, Any]) -> bool:

@@ -18,6 +18,7 @@ from kube32_sim.options import (
     get_default_node_type,
     get_firmware,
 )
+from kube32_sim.options.nodes import LINUX, MAX_BOARDS, MAX_LINUX_NODES
 
 
 def run(parsed: argparse.Namespace) -> int:
@@ -35,6 +36,9 @@ def _build_kubelet_runner(parsed: argparse.Namespace) -> Work:
     if parsed.count < 1:
         raise OptionError(format_invalid_value("--count", parsed.count, "must be at least 1"))
     count: int = parsed.count
+    limit = MAX_LINUX_NODES if board == LINUX else MAX_BOARDS
+    if count > limit:
+        raise OptionError(format_invalid_value("--count", count, f"must be at most {limit}, the limit on nodes"))
     names = [parsed.name] if count == 1 else [f"{parsed.name}-{number}" for number in range(count)]
     if any(map(validate_dns1123_subdomain, names)):
         raise OptionError(
