@@ -57,13 +57,18 @@ def isolate_example_operator(words: list[str], directory: Path) -> None:
         Path(words[position]).write_text(yaml.safe_dump(changed), encoding="utf-8")
 
 
+def link_default_kubeconfig(home: Path) -> None:
+    """Make ~/.kube/kube32-sim lead to the file that `killable_server` writes."""
+    (home / ".kube").mkdir()
+    (home / ".kube/kube32-sim").symlink_to(home / "kubeconfig")
+
+
 @pytest.mark.parametrize("path", PAGES)
 def test_commands_print_documented_output(path: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     page, indexes, normalize = Page(path), count(), normalize_virtual
     environment = user_environment(tmp_path, tmp_path / "kubeconfig")
     monkeypatch.setenv("PATH", environment["PATH"])  # The server finds local programs there.
-    (tmp_path / ".kube").mkdir()
-    (tmp_path / ".kube/kube32-sim").symlink_to(tmp_path / "kubeconfig")
+    link_default_kubeconfig(tmp_path)
     for folder in ("examples", "manifests"):
         (tmp_path / folder).symlink_to(CLONE / folder)  # The server runs in this directory.
     with ExitStack() as processes:
@@ -89,6 +94,7 @@ def test_commands_print_documented_output(path: Path, tmp_path: Path, monkeypatc
 def test_colleague_keeps_access_when_the_shared_server_restarts(tmp_path: Path) -> None:
     text = Page("docs/how-to/sharing.md").text
     environment = user_environment(tmp_path, tmp_path / "kubeconfig")
+    link_default_kubeconfig(tmp_path)
     create_tokens, grant_access, hand_out_kubeconfig, create_certificates, _ = blocks(text, "console")
     first_options, later_options = (
         shlex.split(re.sub(r"~|\$HOME", str(tmp_path), line).replace("0.0.0.0", "127.0.0.1"))[3:]
