@@ -206,7 +206,9 @@ async def test_watch_starts_at_a_revision_that_etcd_has_reached(
 async def test_consistent_reads_work_while_etcd_is_over_its_quota(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setenv("ETCD_QUOTA_BACKEND_BYTES", "500000")
+    # etcd refuses a write that would not fit, and can thus stay below its quota. But it grows by whole pages, so it
+    # does reach a quota that is a multiple of the page size, if each write is smaller than a page.
+    monkeypatch.setenv("ETCD_QUOTA_BACKEND_BYTES", "65536")
     with running_etcd(tmp_path) as etcd:
         async with stores_on(etcd) as stores:
             writer, reader = await stores.open(), await stores.open()
@@ -214,7 +216,7 @@ async def test_consistent_reads_work_while_etcd_is_over_its_quota(
 
             async def is_full() -> bool:
                 try:
-                    await create_map(writer, next(names), text="x" * 100_000)
+                    await create_map(writer, next(names), text="x" * 2000)
                 except StoreUnavailableError as error:
                     return "database space exceeded" in error.message
                 return False
