@@ -7,10 +7,8 @@ against the file that contains them. Exec plugins are supported (see `exec_crede
 from __future__ import annotations
 
 import base64
-import binascii
 import logging
 import os
-import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
@@ -18,6 +16,8 @@ from pathlib import Path
 from typing import Any, BinaryIO
 from urllib.parse import unquote
 
+from kube32_sim.apimachinery.inputs.documents import parse_documents, parse_object
+from kube32_sim.apimachinery.inputs.text import InputError, decode_stream, read_bytes, read_text
 from kube32_sim.apimachinery.output.commands import Commands
 from kube32_sim.apimachinery.serializer import yamltext
 from kube32_sim.apimachinery.types import JsonObject
@@ -30,7 +30,6 @@ CONTEXT_NAME = "kube32-sim"
 KUBECTL_CONFIG = Path("~/.kube/config")
 _SECTIONS = ("clusters", "users", "contexts", "extensions")
 _FIELDS = frozenset(("apiVersion", "kind", "current-context", "preferences", *_SECTIONS))
-_SECOND_DOCUMENT = re.compile(rb"(?>(?:#.*\n|\s)*)(?s:.+)\n---\s+\S")
 
 log = logging.getLogger(__name__)
 
@@ -192,12 +191,9 @@ def _refuse_path_list(path: Path) -> None:
 
 def _parse_whole_kubeconfig(stream: BinaryIO) -> JsonObject | None:
     """Parse a file, or return None if it holds anything but one kubeconfig. `cat` may have joined several."""
-    data = stream.read()
     try:
-        document, duplicate_keys = yamltext.loads(data)
-    except yamltext.YamlError:
-        return None
-    if duplicate_keys or _SECOND_DOCUMENT.match(data) or not isinstance(document, dict):
+        document = parse_object(decode_stream(stream))
+    except InputError:
         return None
     has_lists = all(isinstance(document.get(section) or [], list) for section in _SECTIONS)
     return document if has_lists and document.keys() <= _FIELDS and document.get("kind", "Config") == "Config" else None
@@ -335,9 +331,7 @@ def read_access(paths: list[Path], context_name: str = "", server: str = "") -> 
         raise KubeconfigError(f"the kubeconfig {source} has no current-context; select one with --context")
     _, context = _find_entry(documents, "contexts", "context", current, source)
     base_dir, cluster = _find_entry(documents, "clusters", "cluster", context.get("cluster"), source)
-    user_dir, user = (
-        _find_entry(documents, "users", "user", context.get("user"), source) if context.get("user") else (base_dir, {})
-    )
+    user_dir, user = _find_user(documents, context.get("user"), source)
     _validate_entries(cluster, user, source)
     insecure = cluster.get("insecure-skip-tls-verify") or False
     if not isinstance(insecure, bool):
@@ -346,8 +340,7 @@ def read_access(paths: list[Path], context_name: str = "", server: str = "") -> 
     access = Access(
         origin=origin,
         server=cluster["server"],
-        token=_get_string(user, "token", source)
-        or _decode_token(_read_data_or_file(user, "tokenFile", user_dir) or b"", source),
+        token=_read_token(user, user_dir, source),
         ca=_read_data_or_file(cluster, "certificate-authority", base_dir),
         insecure=insecure,
         server_name=_get_string(cluster, "tls-server-name", source),
@@ -357,6 +350,8 @@ def read_access(paths: list[Path], context_name: str = "", server: str = "") -> 
         password=_get_string(user, "password", source),
         namespace=_get_string(context, "namespace", source),
     )
+    if "://" not in access.server:  # kubectl then uses plain HTTP, and sends no credentials.
+        access, user = Access(f"http://{access.server}", namespace=access.namespace, origin=origin), {}
     if server:
         scheme = access.server.partition("://")[0]
         override = _build_access_from_url(server if "://" in server else f"{scheme}://{server}")
@@ -374,9 +369,9 @@ def read_access(paths: list[Path], context_name: str = "", server: str = "") -> 
 def _validate_entries(cluster: JsonObject, user: JsonObject, source: str) -> None:
     """Raise `KubeconfigError` if the cluster has no server, or if either entry uses an unsupported field."""
     for key, used_for in UNSUPPORTED_FIELDS.items():
-        if key in user or key in cluster:
+        if user.get(key) or cluster.get(key):
             raise KubeconfigError(f'the kubeconfig {source} uses the unsupported field "{key}" {used_for}')
-    if not isinstance(cluster.get("server"), str):
+    if not _get_string(cluster, "server", source):
         raise KubeconfigError(f"the kubeconfig {source} has no server for its cluster")
 
 
@@ -407,9 +402,12 @@ def _read_exec_config(config: object, directory: Path, source: str) -> JsonObjec
     if not isinstance(args, list) or not all(isinstance(arg, str) for arg in args):
         raise KubeconfigError(f"{prefix}.args must be a list of strings")
     if not isinstance(env, list) or not all(
-        isinstance(entry, dict) and isinstance(entry.get(key), str) for entry in env for key in ("name", "value")
+        isinstance(entry, dict) and isinstance(entry.get("name"), str) and isinstance(entry.get("value"), str | None)
+        for entry in env
     ):
         raise KubeconfigError(f"{prefix}.env must be a list of entries whose name and value are strings")
+    if env:
+        config = {**config, "env": [{"name": entry["name"], "value": entry.get("value") or ""} for entry in env]}
     command = config["command"]
     return {**config, "command": str(directory.absolute() / command) if os.path.dirname(command) else command}
 
@@ -430,11 +428,21 @@ def _get_string(entry: JsonObject, field: str, source: str) -> str:
     return value or ""
 
 
-def _decode_token(content: bytes, source: str) -> str:
+def _read_token(user: JsonObject, base_dir: Path, source: str) -> str:
+    """Return a user's token. As in client-go, `token` counts only if `tokenFile` is unset, unreadable or empty."""
+    token = _get_string(user, "token", source)
+    if not (name := _get_string(user, "tokenFile", source)):
+        return token
+    path = base_dir / os.path.expanduser(name)
     try:
-        return content.decode("ascii").strip()
-    except UnicodeDecodeError:
-        raise KubeconfigError(f"the kubeconfig {source}: the token in tokenFile must be ASCII text") from None
+        content = read_text(path).strip()
+    except InputError as error:
+        if token:
+            return token
+        raise KubeconfigError(f"cannot read tokenFile {path}: {error}") from None
+    if not content.isascii():
+        raise KubeconfigError(f"the kubeconfig {source}: the token in tokenFile must be ASCII text")
+    return content or token
 
 
 def _get_username(user: JsonObject, source: str) -> str:
@@ -447,16 +455,19 @@ def _get_username(user: JsonObject, source: str) -> str:
 def load_kubeconfig(path: Path) -> JsonObject:
     """Parse a kubeconfig. Raise KubeconfigError if it is unreadable or not a YAML mapping."""
     try:
-        document, _ = yamltext.loads(path.read_bytes())
-    except OSError as error:
-        raise KubeconfigError(f"cannot read the kubeconfig {path}: {error.strerror}") from None
-    except yamltext.YamlError:  # Its message may quote a credential.
-        raise KubeconfigError(f"the kubeconfig {path} is not valid YAML") from None
-    if document is None:
+        documents = parse_documents(read_text(path))
+    except InputError as error:
+        raise KubeconfigError(f"cannot read the kubeconfig {path}: {error}") from None
+    first = next(documents, None)
+    if first is None:
         return {}
-    if not isinstance(document, dict):
+    if first.error_message:  # The message may quote a credential.
+        raise KubeconfigError(f"the kubeconfig {path} is not valid YAML at line {first.line}")
+    if not isinstance(first.value, dict):
         raise KubeconfigError(f"{path} is not a kubeconfig")
-    return document
+    if second := next(documents, None):
+        log.warning("%s, line %d: like kubectl, kube32-sim reads only a kubeconfig's first document", path, second.line)
+    return first.value
 
 
 def _index_entries(document: JsonObject, section: str, key: str, path: Path) -> dict[str, JsonObject]:
@@ -484,6 +495,15 @@ def _find_entry(
     raise KubeconfigError(f"the kubeconfig {source} has no {key} {name!r}")
 
 
+def _find_user(documents: list[tuple[Path, JsonObject]], name: Any, source: str) -> tuple[Path, JsonObject]:
+    """Like `_find_entry`, but as in kubectl, a user who is not defined has no credentials."""
+    if any(str(name) in _index_entries(document, "users", "user", path) for path, document in documents):
+        return _find_entry(documents, "users", "user", name, source)
+    if name:
+        log.warning("the kubeconfig %s has no user %r, so no credentials are sent", source, name)
+    return Path(), {}
+
+
 def _read_data_or_file(entry: JsonObject, field: str, base_dir: Path) -> bytes | None:
     """Return the base64-decoded value of `<field>-data`, or else the content of the file at `<field>`.
 
@@ -492,13 +512,13 @@ def _read_data_or_file(entry: JsonObject, field: str, base_dir: Path) -> bytes |
     inline = entry.get(f"{field}-data")
     if inline:
         try:
-            return base64.b64decode(str(inline), validate=True)
-        except binascii.Error:
+            return base64.b64decode("".join(str(inline).split()), validate=True)  # `base64` wraps its output.
+        except ValueError:
             raise KubeconfigError(f"{field}-data in the kubeconfig is not valid base64") from None
     if not entry.get(field):
         return None
-    path = base_dir / Path(str(entry[field])).expanduser()
+    path = base_dir / os.path.expanduser(str(entry[field]))
     try:
-        return path.read_bytes()
-    except OSError as error:
-        raise KubeconfigError(f"cannot read {field} {path}: {error.strerror}") from None
+        return read_bytes(path)
+    except InputError as error:
+        raise KubeconfigError(f"cannot read {field} {path}: {error}") from None

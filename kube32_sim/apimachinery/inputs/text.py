@@ -91,6 +91,11 @@ def decode_text(data: bytes) -> str:
     return "".join(decode_chunks([data]))
 
 
+def decode_stream(stream: Readable) -> str:
+    """Like `read_text`, but for a file that is already open."""
+    return "".join(decode_chunks(limit_size(read_chunks(stream))))
+
+
 def decode_chunks(chunks: Iterable[bytes]) -> Iterator[str]:
     """Like `decode_text`, but piece by piece."""
     import webencodings

@@ -13,7 +13,7 @@ import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from functools import cache
-from typing import Any, Literal, NamedTuple
+from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery.serializer.field_validation import MAX_STRICT_ERRORS
 from kube32_sim.apimachinery.types import JsonObject
@@ -161,16 +161,11 @@ def dumps(value: Any, *, sort_keys: bool = False, allow_unicode: bool = False) -
     return text.removesuffix("...\n") if text.endswith("\n...\n") else text
 
 
-def get_yaml_class(name: Literal["SafeLoader", "SafeDumper"]) -> Any:
-    """Return libyaml's version of a PyYAML class, or the slower one in Python if PyYAML was built without libyaml."""
-    import yaml
-
-    return getattr(yaml, f"C{name}" if yaml.__with_libyaml__ else name)
-
-
 @cache
 def _get_dumper() -> Any:
-    class Dumper(get_yaml_class("SafeDumper")):  # type: ignore[misc]
+    import yaml
+
+    class Dumper(yaml.CSafeDumper):
         def ignore_aliases(self, data: Any) -> bool:
             return True
 
@@ -210,7 +205,7 @@ def _parse_events(data: bytes) -> Iterator[Any]:
         count == _MAX_TAGS for count, _ in enumerate(_TAG_DIRECTIVE.finditer(data))
     ):
         raise YamlError(f"yaml: document contains more than {_MAX_TAGS} %TAG directives")
-    return yaml.parse(data, Loader=get_yaml_class("SafeLoader"))
+    return yaml.parse(data, Loader=yaml.CSafeLoader)
 
 
 def _convert_error(error: Exception, data: bytes) -> YamlError:
@@ -350,7 +345,7 @@ def _resolve_scalar(event: Any) -> Any:
     text: str = event.value
     if event.tag == _BINARY_TAG:
         return _resolve_binary(text)
-    return _resolve_plain(text) if event.implicit[0] or event.tag in _NON_STRING_TAGS else text
+    return _resolve_plain(text) if event.tag in _NON_STRING_TAGS else text
 
 
 def _resolve_binary(text: str) -> str:

@@ -184,14 +184,14 @@ def _read_urls(path: str) -> list[str]:
 @cache
 def _scan_urls(path: str, version: object) -> list[str]:
     """Parse a kubeconfig. `version` only serves as a key of the cache."""
-    import yaml  # A pytest run without a cluster need not load this.
-
-    from kube32_sim.apimachinery.serializer.yamltext import get_yaml_class
+    # A pytest run without a kubeconfig need not load these.
+    from kube32_sim.apimachinery.inputs.documents import parse_documents
+    from kube32_sim.apimachinery.inputs.text import decode_stream
 
     urls = []
     # Invalid YAML and every unexpected shape only end the search, and one bad entry does not hide the others.
     with FileIO(path) as file, suppress(Exception):
-        for entry in next(yaml.load_all(file, get_yaml_class("SafeLoader")))["clusters"]:
+        for entry in next(parse_documents(decode_stream(file))).value["clusters"]:
             with suppress(Exception):
                 urls += [entry["cluster"].get("server"), entry["cluster"].get("proxy-url")]
     return [url for url in urls if isinstance(url, str)]
