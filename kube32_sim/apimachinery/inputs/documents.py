@@ -10,6 +10,8 @@ import json
 import re
 from collections.abc import Iterator
 from contextlib import suppress
+from io import BytesIO
+from itertools import islice
 from typing import Any, NamedTuple
 
 import orjson
@@ -153,10 +155,22 @@ def _parse_yaml_stream(text: str, lines_before: int, limit_size: bool) -> Iterat
         except yamltext.YamlError as error:
             line = offset + error.line
             problem = re.sub(r"^yaml: (line \d+: )?", "", str(error))
+            problem += _describe_invisible_cause(part, error.line)
             yield Document(None, line, error_message=f"yaml: line {line}: {problem}")
             continue
         if value is not None:
             yield Document(value, offset + 1, tuple(_offset_line_number(message, offset) for message in repeated))
+
+
+def _describe_invisible_cause(document: bytes, line: int) -> str:
+    """Return the end of a message if a character near a line looks like a space, but is not one in YAML."""
+    # The parser notices that a key has no colon and space only on the next line.
+    nearby = list(islice(BytesIO(document), max(line - 2, 0), line))
+    if any(text.lstrip(b" ").startswith(b"\t") for text in nearby[-1:]):
+        return "; indent this line with spaces instead of tabs"
+    if any("\u00a0".encode() in text for text in nearby):
+        return "; this line or the one above has a no-break space (U+00A0)"
+    return ""
 
 
 def _offset_line_number(message: str, lines: int) -> str:

@@ -28,9 +28,8 @@ from kube32_sim.options import OptionError, ServeOptions
 
 _VALID_QUOTING = re.compile(r'(?>(?: *+(?:"(?>(?:[^"]|"")*)"|[^",]*+)(?:,|$))*)')
 """Matches lines whose quotes enclose whole fields. Python's csv module would accept stray quotes."""
-_HEADER_ROW = re.compile(
-    r"([a-z]+[ _])?tokens?,((user|login)[ _-]?(name)?s?|name),(user[ _-]?)?u?ids?(,|$)", re.IGNORECASE
-)
+_REQUIRED_COLUMNS = 3
+_COLUMN_TITLE = re.compile(r"(bearer|access|api|auth)?token|(user|login)(name|id)?|name|u?id|group(name)?")
 _LINE_BREAK = re.compile(rf"\r?\n{BYTE_ORDER_MARK}?")  # Each of several joined files may have a byte order mark.
 _CONTROL_CATEGORIES = ("Cc", "Zl", "Zp")  # Unicode control characters and line separators
 
@@ -53,10 +52,12 @@ def parse_records(text: str) -> Iterator[tuple[int, list[str]]]:
 
 
 def _split_fields(line: str) -> list[str]:
-    if _VALID_QUOTING.fullmatch(line) is None:
-        raise ValueError('a quote (") is not closed or does not enclose a whole field')
     if _has_control_characters(line.replace("\t", " ")):
         raise ValueError("a CSV field contains control characters")
+    if line.partition(",")[0].count(";") >= _REQUIRED_COLUMNS - 1:  # Spreadsheets in many countries save CSV like this.
+        raise ValueError("the fields must be separated by commas, not semicolons")
+    if _VALID_QUOTING.fullmatch(line) is None:
+        raise ValueError('a quote (") is not closed or does not enclose a whole field')
     (fields,) = csv.reader([line], skipinitialspace=True, strict=True)
     if any("\t" in field.strip(" \t") for field in fields):
         raise ValueError("a CSV field contains a tab")
@@ -122,13 +123,15 @@ def select_kubeconfig_token(tokens: Mapping[bytes, User], options: ServeOptions)
 
 def _is_header(record: Sequence[str]) -> bool:
     """Return whether a row holds the titles of the columns, such as `token,user,uid` or `Bearer Token,Name,ID`."""
-    return _HEADER_ROW.match(",".join(map(str.strip, record))) is not None
+    words = [re.sub(r"[\W_]", "", field).lower().removesuffix("s") for field in record]
+    is_title = [_COLUMN_TITLE.fullmatch(word) is not None for word in words]
+    return is_title[0] and sum(is_title) >= _REQUIRED_COLUMNS
 
 
 def _parse_record(record: Sequence[str], number: int) -> tuple[bytes, User]:
     """Convert the fields of line `number` to a token and a user, or raise MalformedLineError."""
     token, name, uid, *rest = [*map(str.strip, record), "", ""]
-    if len(record) < 3 or not token or not name:
+    if len(record) < _REQUIRED_COLUMNS or not token or not name:
         raise MalformedLineError(f'line {number}: expected token,user,uid[,"group1,group2"]')
     groups = tuple(group.strip() for group in rest[0].split(",") if group.strip())
     return token.encode(), User(name, uid, (*groups, "system:authenticated"))

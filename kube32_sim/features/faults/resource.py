@@ -257,7 +257,9 @@ class FaultScenarioResource:
 
     async def update(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
         if request.name != NAME:
-            raise errors.not_found(GROUP, PLURAL, request.name)
+            error = errors.not_found(GROUP, PLURAL, request.name)
+            error.message += f"; the name must be {NAME}: only one scenario can exist"
+            raise error
         return self._write(request, obj)
 
     def _write(self, request: WriteRequest, obj: JsonObject) -> JsonObject:

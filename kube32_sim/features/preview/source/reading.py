@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -291,6 +292,8 @@ def read_file(path: str) -> ClusterState:
     nodes = collector.objects.pop("Node", [])
     if not nodes:
         raise PreviewError(f"{path}: the file contains no Node objects")
+    for message in contents.warnings:
+        collector.warnings.add(Kind.INVALID_FIELD, path, problem=message.removeprefix(f"{path}, "))
     for message in (*contents.losses, *contents.left_out):
         collector.warnings.add(Kind.SNAPSHOT_INCOMPLETE, message)
     is_complete = bool(contents.header.get("complete")) and not contents.losses
@@ -356,6 +359,20 @@ def add_board_types(state: ClusterState, board_file: Path) -> ClusterState:
     return replace(state, nodes=[*map(annotate, state.nodes)], board_types=[*defined.values()])
 
 
+def _has_misspelled_kind(manifest: Manifest) -> bool:
+    """Return whether a handwritten object has an unknown kind. One with a UID comes from a server that knew it."""
+    if "uid" in manifest.obj["metadata"] or is_custom_group(manifest.group):
+        return False
+    return manifest.kind not in _list_builtin_kinds()
+
+
+@cache
+def _list_builtin_kinds() -> frozenset[str]:
+    from kube32_sim.apis.builtin import build_builtin_table
+
+    return frozenset(resource_type.kind for resource_type in build_builtin_table())
+
+
 class _FileCollector(StateBuilder):
     """The objects of a state file. Those that affect scheduling are decoded and defaulted."""
 
@@ -368,7 +385,7 @@ class _FileCollector(StateBuilder):
         try:
             self._add(manifest)
         except PreviewError as error:
-            if manifest.kind == "Node":
+            if manifest.kind.lower() in ("node", "nodes"):
                 self.problems.append(str(error))
             else:
                 self.warnings.add(
@@ -389,6 +406,8 @@ class _FileCollector(StateBuilder):
                 raise PreviewError(f"{manifest.display_name}: {describe_unknown_kind(manifest)}")
             obj = decode_existing(manifest, resource_type, self.warnings)
             obj |= {"apiVersion": manifest.api_version, "kind": manifest.kind}
+        elif _has_misspelled_kind(manifest):
+            raise PreviewError(f"{manifest.display_name}: {describe_unknown_kind(manifest)}")
         first = self._seen.setdefault((kind, obj["metadata"].get("namespace", ""), manifest.name), manifest)
         if first is not manifest:
             uid = obj["metadata"].get("uid")

@@ -1,0 +1,137 @@
+"""Test that no part of a user's input is dropped silently."""
+
+from __future__ import annotations
+
+import gzip
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+
+from kube32_sim import Cluster
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.inputs.text import InputError
+from kube32_sim.apimachinery.serializer.field_validation import format_unknown_field
+from kube32_sim.apiserver.authentication.authenticator import read_tokens
+from kube32_sim.apiserver.endpoints.responses import build_warning_header
+from kube32_sim.client.manifests import load_objects
+from kube32_sim.features.snapshot import content
+from kube32_sim.options import OptionError
+from tests.support.commands import CommandResult, RunCommand
+from tests.support.file_readers import CONFIG_MAP, NODE, SCENARIO, SNAPSHOT
+
+
+def write(path: Path, text: str) -> Path:
+    path.write_text(text, encoding="utf-8")
+    return path
+
+
+@pytest.mark.parametrize("text", ["", "---\n# Source: chart/empty.yaml\n", "apiVersion: v1\nkind: List\nitems: []\n"])
+def test_preview_of_no_object_fails(tmp_path: Path, run_cli: RunCommand, text: str) -> None:
+    result = run_cli("preview", "--nodes", "1", "-f", write(tmp_path / "app.yaml", text))
+    assert result.exit_code == 1
+    assert "no objects found in" in result.stderr
+
+
+def test_preview_accepts_an_empty_file_among_others(tmp_path: Path, run_cli: RunCommand) -> None:
+    files = write(tmp_path / "a.yaml", ""), write(tmp_path / "b.yaml", CONFIG_MAP)
+    assert run_cli("preview", "--nodes", "1", "-f", *files).exit_code == 0
+
+
+@pytest.mark.parametrize("source", ["", "\n", ["# nothing\n", "\n"]])
+def test_applying_text_without_an_object_fails(source: str | list[str]) -> None:
+    with pytest.raises(ValueError, match="no objects found in the text"):
+        list(load_objects(source, ()))
+
+
+def test_applying_an_empty_file_fails_only_if_it_is_alone(tmp_path: Path) -> None:
+    empty = write(tmp_path / "empty.yaml", "")
+    assert len(list(load_objects([empty, CONFIG_MAP], ()))) == 1
+    with pytest.raises(ValueError, match=r"no objects found in .*empty\.yaml"):
+        list(load_objects(empty, ()))
+
+
+@pytest.mark.parametrize("source", [[], {"apiVersion": "v1", "kind": "List", "items": []}])
+def test_applying_an_explicit_empty_list_is_valid(source: object) -> None:
+    assert list(load_objects(source, ())) == []
+
+
+def preview_on(nodes: str, directory: Path, run_cli: RunCommand) -> CommandResult:
+    return run_cli("preview", "--nodes", write(directory / "nodes", nodes), "-f", write(directory / "app", CONFIG_MAP))
+
+
+def test_preview_refuses_a_node_with_a_lowercase_kind(tmp_path: Path, run_cli: RunCommand) -> None:
+    result = preview_on(f"{NODE}---\napiVersion: v1\nkind: node\nmetadata: {{name: b}}\n", tmp_path, run_cli)
+    assert result.exit_code == 1
+    assert 'no matches for kind "node" in version "v1"; did you mean Node in v1?' in result.stderr
+
+
+def test_preview_warns_about_another_misspelled_kind(tmp_path: Path, run_cli: RunCommand) -> None:
+    result = preview_on(f"{NODE}---\napiVersion: v1\nkind: pod\nmetadata: {{name: b}}\n", tmp_path, run_cli)
+    assert 'no matches for kind "pod"' in result.stdout + result.stderr
+
+
+def test_preview_warns_about_nodes_joined_without_a_separator(tmp_path: Path, run_cli: RunCommand) -> None:
+    result = preview_on(NODE + NODE, tmp_path, run_cli)
+    assert 'key "metadata" already set' in result.stdout + result.stderr
+
+
+def test_preview_names_the_broken_line_of_a_snapshot(tmp_path: Path, run_cli: RunCommand) -> None:
+    result = preview_on(SNAPSHOT + '{"apiVersion":"v1","kind":"Node",}\n', tmp_path, run_cli)
+    assert result.exit_code == 1
+    assert "line 3: invalid JSON" in result.stderr
+
+
+@pytest.mark.parametrize("row", ["token,user,1000", "admin_token,user,uid", "token,alice,alice,admins"])
+def test_token_row_that_only_resembles_a_header_is_a_login(tmp_path: Path, row: str) -> None:
+    assert list(read_tokens(write(tmp_path / "tokens.csv", row))) == [row.partition(",")[0].encode()]
+
+
+def test_token_file_with_semicolons_is_refused(tmp_path: Path) -> None:
+    with pytest.raises(OptionError, match="line 1: the fields must be separated by commas"):
+        read_tokens(write(tmp_path / "tokens.csv", "s3cret;ann;1;dev,ops,qa\n"))
+
+
+def test_unknown_field_shows_its_no_break_space() -> None:
+    # kube-apiserver 1.34 sends this header.
+    assert build_warning_header(format_unknown_field("data\u00a0"))[1] == r'299 - "unknown field \"data\\u00a0\""'
+
+
+def test_other_warnings_escape_unprintable_characters() -> None:
+    assert build_warning_header("a\nb")[1] == r'299 - "a\\nb"'
+
+
+@pytest.mark.parametrize("compress", [bytes, gzip.compress])
+def test_only_a_snapshot_may_exceed_the_limit_of_exports(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, compress: Callable[[bytes], bytes]
+) -> None:
+    monkeypatch.setattr(content, "MAX_EXPORT_BYTES", 1 << 20)
+    header, line = SNAPSHOT.encode().splitlines(keepends=True)
+    path = tmp_path / "state"
+    path.write_bytes(compress(header + line * 30_000))
+    assert content.read_content(str(path)) == header + line * 30_000
+    path.write_bytes(compress(line * 30_000))
+    with pytest.raises(InputError, match="larger than the limit of 1 MiB"):
+        content.read_content(str(path))
+
+
+def test_header_of_a_snapshot_does_not_admit_endless_other_text(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(content, "MAX_FILE_BYTES", 1 << 20)
+    with pytest.raises(InputError, match="an object is larger than the limit of 1 MiB"):
+        content.read_content(str(write(tmp_path / "state", SNAPSHOT + "y\n" * (2 << 20))))
+
+
+def test_fault_scenario_with_another_name_is_told_the_right_one(tmp_path: Path, run_cli: RunCommand) -> None:
+    file = write(tmp_path / "faults.yaml", SCENARIO + "metadata: {name: flaky}\n")
+    result = run_cli("faults", "set", file, "--server", "http://127.0.0.1:1")
+    assert result.exit_code == 2
+    assert 'metadata.name: Invalid value: "flaky": must be cluster' in result.stderr
+
+
+@pytest.mark.parametrize("method", ["apply", "create"])
+def test_server_tells_the_right_name_of_a_fault_scenario(method: str) -> None:
+    scenario = f"apiVersion: sim.kube32.io/v1alpha1\nmetadata: {{name: flaky}}\n{SCENARIO}"
+    with Cluster(nodes=0, clock="virtual") as cluster, pytest.raises(ApiError, match="must be cluster"):
+        getattr(cluster, method)(scenario)
