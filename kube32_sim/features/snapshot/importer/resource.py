@@ -43,15 +43,11 @@ from kube32_sim.features.snapshot.importer.webhooks import find_external_webhook
 from kube32_sim.options import BASELINE, DEFAULT_LIMITS
 from kube32_sim.options.profiles import ProfileChoice
 from kube32_sim.storage.gc_pause import pause_gc
-from kube32_sim.storage.objects import EncodedObject
 
 KIND = "Snapshot"
 PLURAL = "snapshots"
 ExclusiveRunner = Callable[[Callable[[], Awaitable[ImportResult]]], Awaitable[ImportResult]]
 MAX_SESSIONS = 4  # concurrent imports; a further one evicts the oldest
-MAX_BYTES = 1 << 30  # staged data of all imports together
-KEY_OVERHEAD_BYTES = 400  # memory to index an object by key and UID, excluding the strings
-STRING_OVERHEAD_BYTES = 100  # memory per label or field, excluding its characters
 SESSION_TIMEOUT = 600.0  # real seconds without a new part after which an import is discarded
 
 
@@ -64,8 +60,6 @@ class _ImportSession:
     objects: list[ValidatedObject] = field(default_factory=list)
     lines: int = 0
     parts: int = 0
-    object_bytes: int = 0  # estimated size of `objects`
-    index_bytes: int = 0  # estimated size of `keys` and `uids`
     failed: bool = False
     staging: bool = False  # a part is being validated, or its request was cancelled during validation
     digest: int = 0
@@ -74,10 +68,6 @@ class _ImportSession:
     skipped: Counter[tuple[str, str]] = field(default_factory=Counter)
     lacks_webhooks: bool = False
     cancel_timer: Callable[[], object] = lambda: None
-
-    @property
-    def size(self) -> int:
-        return self.object_bytes + self.index_bytes
 
     def add_part(self, data: bytes) -> list[FieldError]:
         """Validate and stage one part of a snapshot, and return its field errors.
@@ -101,7 +91,6 @@ class _ImportSession:
         if field_errors:
             self.failed = True
             self.objects = []
-            self.object_bytes = 0
         return field_errors
 
     def _add_object(self, validated: ValidatedObject, obj: JsonObject) -> None:
@@ -114,14 +103,10 @@ class _ImportSession:
             raise InvalidObjectError([errors.duplicate("metadata.uid", validated.uid)])
         self.keys.add(identity)
         self.uids.add(validated.uid)
-        self.index_bytes += len(validated.key) + len(validated.uid) + KEY_OVERHEAD_BYTES
         self.converter.observe(validated.resource_type, obj)
         if not self.failed:
             self.objects.append(validated)
             self.digest = zlib.crc32(validated.raw, self.digest)
-            self.object_bytes += len(validated.raw) + (
-                _estimate_size(validated.encoded) if validated.encoded is not None else 0
-            )
 
     def leave_out_external_webhooks(self) -> None:
         """Call this after the last part, because a webhook's Service can be in any of them."""
@@ -204,11 +189,6 @@ class SnapshotResource:
         session.staging = False
         if field_errors:
             raise _build_invalid_error(field_errors)
-        if sum(other.size for other in self._sessions.values()) > MAX_BYTES:
-            self._drop_session(name)
-            raise errors.request_entity_too_large(
-                f"staged snapshots exceed {MAX_BYTES} bytes; load fewer objects at a time"
-            )
         if spec.get("more"):
             return _build_response(name, "Staged", ImportResult())
         self._drop_session(name)
@@ -334,10 +314,6 @@ class SnapshotResource:
             return []
         clock.jump_forward(ceil(time))  # Keep timers on whole seconds, as on a new clock.
         return [f"the {clock.mode.lower()} clock was set to {clock.now_rfc3339()}, the time of the snapshot"]
-
-
-def _estimate_size(encoded: EncodedObject) -> int:
-    return STRING_OVERHEAD_BYTES * (len(encoded.labels) + len(encoded.values)) + len("".join(encoded.values))
 
 
 def _with_line_path(number: int, field_error: FieldError) -> FieldError:

@@ -342,12 +342,13 @@ async def test_idle_staged_load_expires(cluster: Engine, monkeypatch: pytest.Mon
         await post(cluster, "one", part=1, lines=LINE % "b")
 
 
-async def test_keys_of_failed_load_count_toward_staging_limit(cluster: Engine, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(resource, "MAX_BYTES", 5 * resource.KEY_OVERHEAD_BYTES)
-    with pytest.raises(ApiError, match=r"spec\.lines\[3\]"):
-        await post(cluster, "one", part=0, more=True, lines=LINE % "a" + LINE % "b" + LINE % "c" + '{"kind":')
-    with pytest.raises(ApiError, match="staged snapshots exceed"):
-        await post(cluster, "one", part=1, more=True, lines=LINE % "d" + LINE % "e")
+@pytest.mark.slow
+async def test_load_may_stage_more_than_a_gibibyte(cluster: Engine) -> None:
+    data = {"text": "x" * 1_000_000}
+    for part in range(1100):
+        line = json.dumps(in_default_namespace(manifest("ConfigMap", f"c{part}", data=data)))
+        staged = await post(cluster, "large", part=part, more=True, lines=line)
+        assert staged["status"]["phase"] == "Staged"
 
 
 @pytest.mark.parametrize("query", ["", "?dryRun=All"])
