@@ -117,6 +117,7 @@ def _build_runtime(
         fails_unsimulated=options.on_unsimulated == "fail",
     )
     runtime.follow_store(state.store)
+    runtime.endpoints = "computed" if profile.api.computed_endpoints else "stored"
     runtime.skipped_programs = SkippedPrograms(state.store, build_rbac_authorizer)
     return runtime
 

@@ -21,6 +21,7 @@ from kube32_sim.shell.system.container import Container
 from kube32_sim.shell.system.image import Image, User
 from kube32_sim.shell.system.limits import Budget
 from kube32_sim.shell.system.loader import is_never_a_program
+from kube32_sim.shell.system.network import Destination, Response
 from kube32_sim.shell.system.signals import SIGNALS
 from kube32_sim.shell.system.volumes import Mount, Volume
 
@@ -28,10 +29,12 @@ __all__ = [
     "SIGNALS",
     "Budget",
     "Container",
+    "Destination",
     "Image",
     "Mount",
     "NotSimulated",
     "Output",
+    "Response",
     "Session",
     "StartError",
     "User",

@@ -12,7 +12,7 @@ _MAX_CHECKED = 1000  # This bounds the work of redacting a large value.
 class NotSimulated(Exception):  # noqa: N818
     """The command needs something that is unsupported or unknown, or exceeds a limit.
 
-    The message is a clause that can follow "because", such as `the program "curl" is not simulated`. Any part that a
+    The message is a clause that can follow "because", such as `the program "psql" is not simulated`. Any part that a
     script can choose must go through `quote` or `redact`.
     """
 

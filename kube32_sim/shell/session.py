@@ -133,7 +133,16 @@ class Session:
 
         It would not if the command has changed a file, waited, sent a signal, or used the time or a random number.
         """
-        return self._kernel.is_repeatable and not self.has_written
+        return not (self._kernel.has_slept or self._kernel.volatile_calls or self.has_written)
+
+    @property
+    def has_used_network(self) -> bool:
+        return self._kernel.has_used_network
+
+    @property
+    def failed_request(self) -> str | None:
+        """If the latest request could not connect, the Service that it needs and why that failed."""
+        return self._kernel.failed_request
 
     @property
     def assumptions(self) -> Mapping[AssumptionKind, Sequence[str]]:

@@ -112,7 +112,7 @@ async def describe_cluster(engine: Engine, first_request: int, failure: str = ""
 
     usage_hints = _iter_usage_hints(engine, failure, requests, launched=launched, containers=containers)
     lines = [f"  hint: {hint}" for hint in usage_hints]
-    problems = format_pod_problems(engine.registry, pods)
+    problems = format_pod_problems(engine.registry, engine.runtime, pods)
     lines += [_shorten(line, mentioned) for line in problems]
     forecast, commands = engine.loops.create_forecast(), engine.address.build_commands()
     advisor = PodAdvisor(engine.registry, engine.options, engine.scheduler, forecast, commands)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from fnmatch import fnmatchcase
+from http import HTTPStatus
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.errors import ApiError, FieldError, invalid_value
@@ -85,6 +86,7 @@ _SETUP_MESSAGES = {
 }
 _SETUP_RETRY_SECONDS = 10.0  # time until a kubelet tries again
 _USER_PATTERN = r"(\d{1,9}|[A-Za-z_][\w.-]*)(:[\w.-]+)?"
+_REASON_PHRASES = {status.value: status.phrase for status in HTTPStatus}
 _SECONDS_BEFORE_EXIT = 1.0  # duration of a run that sets only how it exits
 
 
@@ -129,6 +131,20 @@ class ExecAnswer(NamedTuple):
     exit_code: int
 
 
+class HttpReply(NamedTuple):
+    """The reply to the requests on a port whose path matches the glob pattern `path`."""
+
+    port: int
+    path: str
+    status: int
+    body: bytes
+
+    def format_head(self) -> bytes:
+        """Return the status line, the headers and the empty line after them."""
+        reason = _REASON_PHRASES.get(self.status, "")
+        return f"HTTP/1.1 {self.status} {reason}\r\nContent-Length: {len(self.body)}\r\n\r\n".encode()
+
+
 class ContainerBehavior(NamedTuple):
     """A parsed ContainerBehavior. Times are in seconds, and `usage` has quantities for `cpu` and `memory`."""
 
@@ -144,6 +160,7 @@ class ContainerBehavior(NamedTuple):
     user: int | str | None
     usage: Mapping[str, str]
     setup_failures: tuple[SetupFailure, ...] = ()
+    http: tuple[HttpReply, ...] = ()
 
     @property
     def display_name(self) -> str:
@@ -160,7 +177,7 @@ class ContainerBehavior(NamedTuple):
     @property
     def applies_while_running(self) -> bool:
         """Whether the behavior also affects a container that started without it."""
-        return bool(self.probes or self.exec or self.usage)
+        return bool(self.probes or self.exec or self.http or self.usage)
 
     def matches(self, pod: JsonObject, container: JsonObject, node_labels: Mapping[str, str]) -> bool:
         """Return whether the behavior selects a container of a pod, whose node has `node_labels`."""
@@ -174,6 +191,14 @@ class ContainerBehavior(NamedTuple):
         """Return the first entry of `exec` that matches a command and its arguments, if any."""
         line = " ".join(command)
         return next((answer for answer in self.exec if fnmatchcase(line, answer.command)), None)
+
+    def find_reply(self, port: int, target: str) -> HttpReply | None:
+        """Return the reply to a request for a path and its query, or None if `http` has no entry for the port."""
+        replies = [reply for reply in self.http if reply.port == port]
+        for reply in replies:
+            if fnmatchcase(target, reply.path) or fnmatchcase(target.partition("?")[0], reply.path):
+                return reply
+        return HttpReply(port, "*", HTTPStatus.NOT_FOUND.value, b"") if replies else None
 
 
 def format_call(method: str, match: Mapping[str, str]) -> str:
@@ -222,6 +247,7 @@ def parse_container_behavior(obj: JsonObject) -> ContainerBehavior:
         stop_after=_parse_optional_duration(spec.get("stopAfter")),
         probes={kind: result for kind, result in (spec.get("probes") or {}).items() if result is not None},
         exec=tuple(_parse_exec_answer(answer or {}) for answer in spec.get("exec") or ()),
+        http=tuple(_parse_http_reply(reply or {}) for reply in spec.get("http") or ()),
         user=_parse_user(spec.get("user")),
         usage={name: str(amount) for name, amount in (spec.get("usage") or {}).items() if amount is not None},
     )
@@ -279,6 +305,15 @@ def _parse_exec_answer(answer: JsonObject) -> ExecAnswer:
     )
 
 
+def _parse_http_reply(reply: JsonObject) -> HttpReply:
+    return HttpReply(
+        port=reply.get("port") or 0,
+        path=reply.get("path") or "*",
+        status=reply.get("status") or HTTPStatus.OK.value,
+        body=(reply.get("body") or "").encode(errors="replace"),
+    )
+
+
 class ContainerBehaviorStrategy(SpecStrategy):
     """Write strategy for ContainerBehaviors."""
 
@@ -303,6 +338,20 @@ def validate_spec(spec: JsonObject) -> Iterator[FieldError]:
             yield invalid_value(f"spec.usage.{name}", amount, "must be a non-negative quantity such as 250m or 64Mi")
     for index, answer in enumerate(spec.get("exec") or ()):
         yield from _validate_exit_code(f"spec.exec[{index}].exitCode", (answer or {}).get("exitCode"))
+    for index, reply in enumerate(spec.get("http") or ()):
+        yield from _validate_http_reply(f"spec.http[{index}]", reply or {})
+
+
+def _validate_http_reply(path: str, reply: JsonObject) -> Iterator[FieldError]:
+    port, pattern, status, body = _parse_http_reply(reply)
+    if not 1 <= port <= 65535:
+        yield invalid_value(f"{path}.port", port, "must be the container's port, between 1 and 65535, inclusive")
+    if not pattern.startswith(("/", "*")):
+        yield invalid_value(f"{path}.path", pattern, "must start with / or *")
+    if reply.get("status") is not None and not 200 <= reply["status"] <= 599:
+        yield invalid_value(f"{path}.status", reply["status"], "must be between 200 and 599, inclusive")
+    if body and status in (HTTPStatus.NO_CONTENT, HTTPStatus.NOT_MODIFIED):
+        yield invalid_value(f"{path}.status", status, "a reply with this status cannot have a body")
 
 
 def validate_match(match: JsonObject, path: str) -> Iterator[FieldError]:
@@ -400,7 +449,7 @@ def build_definitions() -> dict[str, JsonObject]:
         spec=describe_sim_ref("ContainerBehaviorSpec", "The containers to match, and what they do."),
     )
     spec = describe_object(
-        "A change applies to later container starts. Probes, exec and usage also apply at once to running containers.",
+        "A change applies to later container starts. Probes, exec, http and usage also apply to running containers.",
         {
             "match": describe_sim_ref("ContainerMatch", "The containers to match. Defaults to every container."),
             "imagePull": describe_sim_ref("ContainerImagePull", "How the image is pulled."),
@@ -427,6 +476,11 @@ def build_definitions() -> dict[str, JsonObject]:
             "usage": describe_sim_ref("ContainerUsage", "The resources that the container uses while it runs."),
             "exec": describe_sim_ref_array(
                 "ContainerExec", "Answers to exec. The first matching entry answers; otherwise the shell does."
+            ),
+            "http": describe_sim_ref_array(
+                "ContainerHTTP",
+                "Replies to HTTP requests from scripts and forwarded ports. The first matching entry answers. Any "
+                "other path on one of these ports gets 404.",
             ),
         },
     )
@@ -472,6 +526,15 @@ def build_definitions() -> dict[str, JsonObject]:
             "exitCode": describe_integer("Exit code, from 0 to 255. Defaults to 0."),
         },
     )
+    http_reply = describe_object(
+        "The reply to an HTTP request of any method.",
+        {
+            "port": describe_integer("The container's port, which is the targetPort of a Service. Required."),
+            "path": describe_string("Glob pattern for the path, with or without its query. Defaults to every path."),
+            "status": describe_integer("Status code, from 200 to 599. Defaults to 200."),
+            "body": describe_string("The body."),
+        },
+    )
     return {
         KIND: behavior,
         f"{KIND}List": build_list_schema(KIND),
@@ -482,6 +545,7 @@ def build_definitions() -> dict[str, JsonObject]:
         "ContainerProbes": probes,
         "ContainerUsage": usage,
         "ContainerExec": exec_answer,
+        "ContainerHTTP": http_reply,
     }
 
 

@@ -40,6 +40,15 @@ class ExecRule(TypedDict, total=False):
     exit_code: int
 
 
+class HttpRule(TypedDict, total=False):
+    """An entry of `spec.http`. `path` is a glob pattern."""
+
+    port: int
+    path: str
+    status: int
+    body: str
+
+
 class Probes(TypedDict, total=False):
     """Whether each kind of probe succeeds."""
 
@@ -75,6 +84,7 @@ class BehaviorFields(Run, total=False):
     probes: Probes
     usage: Usage
     exec: Sequence[ExecRule]
+    http: Sequence[HttpRule]
 
 
 _PULL_FIELDS = {"pull_duration": "duration", "pull_error": "error"}

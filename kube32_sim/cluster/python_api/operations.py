@@ -587,8 +587,8 @@ class ClusterOperations:
 
         The simulator does not run images, so use this to describe what their programs would do.
 
-        Call it before the containers start. Once a container is running, you can change only its `probes`, `exec` and
-        `usage`.
+        Call it before the containers start. Once a container is running, you can change only its `probes`, `exec`,
+        `http` and `usage`.
 
         Give each duration as a string such as `"90s"` or `"forever"`, a number of seconds, or a timedelta.
 
@@ -612,6 +612,7 @@ class ClusterOperations:
                 use `ready_after="forever"` to keep its container unready.
             usage: What the Metrics API reports for the container, such as `{"cpu": "250m", "memory": "64Mi"}`.
             exec: Answers to exec, such as `[{"command": "pg_isready*", "stdout": "ok", "exit_code": 0}]`.
+            http: Replies to HTTP requests, such as `[{"port": 8080, "path": "/health", "status": 200, "body": "ok"}]`.
 
         Returns:
             The stored ContainerBehavior object.

@@ -70,9 +70,9 @@ def format_status(obj: JsonObject) -> str:
     return ", ".join(f"{name} {value if isinstance(value, str) else json.dumps(value)}" for name, value in scalars)
 
 
-def format_pod_problems(registry: Registry, pods: Sequence[JsonObject]) -> Iterable[str]:
+def format_pod_problems(registry: Registry, runtime: ContainerRuntime, pods: Sequence[JsonObject]) -> Iterable[str]:
     """Yield a section for each namespace in which some of the pods fail or are not ready, with their last log lines."""
-    diagnoser = PodDiagnoser(registry)
+    diagnoser = PodDiagnoser(registry, runtime)
     for namespace in sorted({pod["metadata"]["namespace"] for pod in pods}):
         problems = diagnoser.diagnose(pod for pod in pods if pod["metadata"]["namespace"] == namespace)
         if problems:
@@ -359,7 +359,7 @@ class ConditionWaiter:
         """Yield the failures and logs of local programs, because a wait often depends on one of them."""
         runtime = self._engine.runtime
         pods = [pod for pod in list_local_pods(runtime) if pod["metadata"]["uid"] not in described]
-        yield from format_pod_problems(self._engine.registry, pods)
+        yield from format_pod_problems(self._engine.registry, self._engine.runtime, pods)
         yield from format_local_output(runtime)
 
     async def _describe_missing(self) -> str:
@@ -401,7 +401,7 @@ class ConditionWaiter:
                 upstream=self._is_upstream,
             )
             lines += format_section("problems", problems)
-        lines += format_pod_problems(self._engine.registry, pods)
+        lines += format_pod_problems(self._engine.registry, self._engine.runtime, pods)
         lines += format_section("due next", self._describe_upcoming(obj, pods))
         # A ready pod does not hold up its workload, so its Events and skipped commands would only distract.
         suspects = [pod for pod in pods if self._target.resource not in ROLLOUT_RESOURCES or not is_ready(pod)]

@@ -20,13 +20,14 @@ from kube32_sim.apimachinery.output.terminal import escape_unprintable, format_c
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import ADMIN, User
 from kube32_sim.apis.core.node_state import has_simulated_kubelet, is_node_ready
-from kube32_sim.apis.core.pod.state import ORDINARY_WAITS, is_finished, is_ready, is_terminating
+from kube32_sim.apis.core.pod.state import ORDINARY_WAITS, is_finished, is_ready, is_sidecar, is_terminating
 from kube32_sim.apis.printers.helpers import format_labels
 from kube32_sim.apis.sim.annotations import NO_FAULT, get_node_fault
 from kube32_sim.apiserver.registry import logs
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.features.why.reported_status import READY_CONDITION, describe_pod_mistakes
+from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL, get_scheduled_condition
 from kube32_sim.storage.objects import StoredObject
 
@@ -84,8 +85,13 @@ class PodDiagnoser:
     """
 
     def __init__(
-        self, registry: Registry, user: User = ADMIN, explain_fit: Callable[[JsonObject, str], str] | None = None
+        self,
+        registry: Registry,
+        runtime: ContainerRuntime,
+        user: User = ADMIN,
+        explain_fit: Callable[[JsonObject, str], str] | None = None,
     ) -> None:
+        self._runtime = runtime
         self._explain_fit = explain_fit
         self.missing_permissions: set[str] = set()
         self._registry = registry
@@ -218,6 +224,7 @@ class PodDiagnoser:
         state = status.get("state") or {}
         waiting = state.get("waiting") or {}
         reason = "" if waiting.get("reason") in ORDINARY_WAITS else waiting["reason"]
+        blocks_start = noun == "init container" and not is_sidecar(spec)
         clauses = []
         if reason == "CrashLoopBackOff":
             clauses.append(f"is in {reason}")
@@ -231,6 +238,8 @@ class PodDiagnoser:
             failure = self._find_probe_failure(pod, spec["name"], kind, since=state["running"].get("startedAt"))
             clauses.append(f"is not ready: {failure or f'its {kind} probe has not succeeded'}")
             reason = "Unhealthy" if failure else ""
+        elif "running" in state and blocks_start and (needed := self._runtime.find_failed_request(pod, spec["name"])):
+            clauses.append(f"waits for {needed}")
 
         problem = Problem(get_name(pod), "", reason, spec["name"])
         ended = state.get("terminated") or get_nested(status, "lastState.terminated")

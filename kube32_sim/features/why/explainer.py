@@ -219,7 +219,7 @@ class Explainer:
 
     def _add_diagnosis(self, status: JsonObject, user: User, pods: Sequence[JsonObject]) -> list[Problem]:
         """Add the problems of some pods, with their logs, and return the problems."""
-        diagnoser = PodDiagnoser(self._registry, user, self._explain_fit)
+        diagnoser = PodDiagnoser(self._registry, self._runtime, user, self._explain_fit)
         problems = diagnoser.diagnose(pods)
         shown = problems[: objects.MAX_PROBLEMS]
         status["problems"] += [problem.message if "pod" in status else problem.describe() for problem in shown]

@@ -105,8 +105,8 @@ class ProbeResult(NamedTuple):
 
     Attributes:
         output: The text for the Unhealthy Event.
-        stable: The answer stays the same until the container's files change. The kubelet does not repeat a stable
-            probe before then.
+        stable: The answer stays the same until the container's files change, or a Service that it has asked for. The
+            kubelet does not repeat a stable probe before then.
         errored: The probe could not be attempted, which never restarts a container.
     """
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 from math import inf
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Literal
 
 from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.clock.timers import Callback, do_nothing
@@ -13,7 +13,7 @@ from kube32_sim.apimachinery.group_resources import CONFIG_MAPS, EVENTS, NODES, 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.warning_log import WarningLog
 from kube32_sim.apis.sim import GROUP
-from kube32_sim.apis.sim.container_behaviors import PLURAL, ContainerBehavior
+from kube32_sim.apis.sim.container_behaviors import PLURAL, ContainerBehavior, HttpReply
 from kube32_sim.kubelet.runtime.behaviors import BehaviorSet
 from kube32_sim.kubelet.runtime.interface import ContainerKind
 from kube32_sim.kubelet.runtime.mounted_sources import SourceKey, SourceUsers, compute_next_sync
@@ -44,6 +44,7 @@ class ContainerRuntime:
         records: By pod UID and node, because kube32 rebinds an evicted pod under its UID.
         local_programs: Set once the cluster has a rule for them.
         skipped_programs: Set if the kubelets run in the server, and so can see its roles.
+        endpoints: How the cluster keeps its Endpoints. If None, as in a preview, scripts cannot reach Services.
         pods: The pods that the kubelets track, by UID.
         faultless_specs: A cache of the hashes of the inputs for which the start checks have found nothing.
         on_warning: Receives the subject and text of each warning, instead of the log.
@@ -66,6 +67,7 @@ class ContainerRuntime:
         self.behaviors = BehaviorSet(self._on_behaviors_changed)
         self.local_programs: LocalPrograms | None = None
         self.skipped_programs: SkippedPrograms | None = None
+        self.endpoints: Literal["computed", "stored"] | None = None
         self.pods: dict[str, PodRuntime] = {}
         self.source_users: SourceUsers = {}
         self.faultless_specs: set[int] = set()
@@ -158,6 +160,11 @@ class ContainerRuntime:
         """Return what is known about a pod's containers, or None if no local kubelet has seen the pod."""
         return self.records.get((pod["metadata"]["uid"], pod["spec"].get("nodeName", "")))
 
+    def find_failed_request(self, pod: JsonObject, container: str) -> str | None:
+        """Return the Service that a container's script has last failed to reach and the reason, if there is one."""
+        attempt = (self.find_record(pod) or PodRecord()).attempts.get(container)
+        return None if attempt is None else attempt.failed_request
+
     def warn(self, subject: str, text: str) -> None:
         """Tell the user about a limit of the simulation. The log gets each text only once."""
         if self.on_warning is not None:
@@ -167,10 +174,19 @@ class ContainerRuntime:
 
     def get_script_runner(self) -> ScriptRunner:
         if self._script_runner is None:
+            from kube32_sim.kubelet.runtime.scripts.network import ClusterNetwork
             from kube32_sim.kubelet.runtime.scripts.runner import ScriptRunner
 
-            self._script_runner = ScriptRunner(self.clock)
+            network = None
+            if self._store is not None and self.endpoints is not None:
+                network = ClusterNetwork(self._store, self.find_reply, computes_endpoints=self.endpoints == "computed")
+            self._script_runner = ScriptRunner(self.clock, network)
         return self._script_runner
+
+    def find_reply(self, pod_uid: str, port: int, path: str) -> HttpReply | None:
+        """Return a pod's reply to an HTTP request, or None if no behavior says what answers on that port."""
+        pod = self.pods.get(pod_uid)
+        return None if pod is None else pod.find_reply(port, path)
 
     def _on_behaviors_changed(self, changed: list[ContainerBehavior]) -> None:
         # A running attempt keeps the behavior with which it started, except for probe answers. Only a change to those,

@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.quantity import is_quantity, parse_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_sidecar
 from kube32_sim.apis.sim.annotations import MEMORY_USAGE, is_job_or_hook_pod
-from kube32_sim.apis.sim.container_behaviors import AttemptBehavior, ContainerBehavior, ImagePull
+from kube32_sim.apis.sim.container_behaviors import AttemptBehavior, ContainerBehavior, HttpReply, ImagePull
 from kube32_sim.client import Client
 from kube32_sim.kubelet.runtime import network_files, sources, unsimulated
 from kube32_sim.kubelet.runtime.attempt import AttemptRuntime
@@ -641,6 +641,11 @@ class PodRuntime:
         behavior = self._consult_behavior(name)
         answer = None if behavior is None else behavior.find_exec_answer(command)
         return None if answer is None else answer.exit_code
+
+    def find_reply(self, port: int, path: str) -> HttpReply | None:
+        """Return the reply of the first running container whose behavior describes a port."""
+        behaviors = filter(None, map(self._consult_behavior, self.running))
+        return next(filter(None, (behavior.find_reply(port, path) for behavior in behaviors)), None)
 
     def find_writable_volume(self, name: str) -> VolumeLocation | None:
         spec = self.pod["spec"]

@@ -61,6 +61,7 @@ class AttemptRecord:
         has_unknown_files: Something that is not simulated may have written to the container's own files.
         exit: Set once the program has exited. A ContainerBehavior can keep the container running after that.
         sigterm_at: The Unix time at which the program got SIGTERM.
+        failed_request: If its script's latest request could not connect, the Service that it needs and why that failed.
         log_bytes: How much the attempt has logged.
         repeated_log_bytes: How much of the output that a resumed attempt writes again is still in its log, as it is in
             a copy of a template.
@@ -88,6 +89,7 @@ class AttemptRecord:
     is_running: bool = True
     exit: ProgramExit | None = None
     sigterm_at: float | None = None
+    failed_request: str | None = None
     log_bytes: int = 0
     repeated_log_bytes: int = 0
     probes: Mapping[ProbeKind, ProbeRun] = field(default_factory=lambda: _EMPTY)

@@ -91,6 +91,7 @@ class StockImage(NamedTuple):
 
 
 NOBODY = 65534
+_NETWORK_CLIENTS = ("curl", "nc", "nslookup", "wget")
 _USER_NAMES = {0: "root", NOBODY: "nobody"}
 _ALPINE_ROOT_GROUPS = {
     1: "bin", 2: "daemon", 3: "sys", 4: "adm", 6: "disk", 10: "wheel", 11: "floppy", 20: "dialout", 26: "tape",
@@ -114,7 +115,7 @@ _BUSYBOX = StockImage(
     group_names={0: "root", 10: "wheel", NOBODY: "nobody"},
     root_groups=(10,),
     owners={"/home": NOBODY, "/usr/sbin": 1, "/var/www": 33},
-    omitted_utilities=("pgrep",),  # Only Alpine's build of BusyBox has `pgrep -u`.
+    omitted_utilities=("curl", "pgrep"),  # Only Alpine's build of BusyBox has `pgrep -u`.
 )
 _LINUX_DIRECTORIES = (
     *("/bin", "/dev", "/etc", "/lib", "/proc", "/sbin", "/sys"),
@@ -140,6 +141,7 @@ _ALPINE = StockImage(
     user_names=_USER_NAMES,
     group_names={0: "root", **_ALPINE_ROOT_GROUPS, 65533: "nogroup", NOBODY: "nobody"},
     root_groups=tuple(_ALPINE_ROOT_GROUPS),
+    omitted_utilities=("curl",),
 )
 _BASH = _ALPINE._replace(
     name="bash",
@@ -177,12 +179,12 @@ _DEBIAN = StockImage(
     user_names=_USER_NAMES,
     group_names={0: "root", NOBODY: "nogroup"},
     old_bash_tags=r"([6-9]|1[01])\b|jessie|stretch|buster|bullseye",
-    omitted_utilities=("kill", "pgrep"),
+    omitted_utilities=("kill", "pgrep", *_NETWORK_CLIENTS),
 )
 _UBUNTU = _DEBIAN._replace(
     name="ubuntu",
     command=("/bin/bash",),
-    omitted_utilities=(),
+    omitted_utilities=_NETWORK_CLIENTS,
     # Only 23.04 and later have the account `ubuntu`, with the ID 1000.
     user_names={**_DEBIAN.user_names, 1000: None},
     group_names={**_DEBIAN.group_names, 1000: None},

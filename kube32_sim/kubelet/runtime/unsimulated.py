@@ -44,6 +44,7 @@ _ASSUMPTION_ADVICE = {
     "directory": "on a real node, that depends on the files and the user; to be certain, mount an emptyDir there",
     "shell": "a real image may have another shell, such as dash; to be certain, use only POSIX features or run bash",
     "account": "the image's /etc/passwd and /etc/group are unknown; to be certain, use `id -u`",
+    "wget": "GNU's wget fails too, but with another exit code; to be certain, use the image busybox",
 }
 
 

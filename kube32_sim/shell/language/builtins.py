@@ -13,6 +13,7 @@ from kube32_sim.shell.language.state import EXIT_TRAP, Exit, LoopJump, Return, S
 from kube32_sim.shell.system import loader
 from kube32_sim.shell.system.limits import MAX_SCRIPT_BYTES
 from kube32_sim.shell.system.mounts import UNKNOWN_DIRECTORY
+from kube32_sim.shell.system.network import CLIENTS
 from kube32_sim.shell.system.permissions import EXECUTE
 from kube32_sim.shell.system.processes import Process, Program
 from kube32_sim.shell.system.signals import KILLED, SIGKILL
@@ -231,7 +232,8 @@ async def _command(shell: Shell, arguments: list[str]) -> int:
         if name in shell.functions or (name in BUILTINS and name not in ("source", "let")):
             await shell.process.write(name + "\n")
             return 0
-        if name in loader.SHELL_WORDS:
+        may_be_missing = name in CLIENTS and shell.process.kernel.container.image.programs is None
+        if name in loader.SHELL_WORDS or may_be_missing:
             raise unsupported(f"command -v {name}")
         if path := await _find_program(shell, name):
             await shell.process.write(path + "\n")

@@ -16,6 +16,7 @@ from kube32_sim.shell.language.declarations import assign, declare
 from kube32_sim.shell.language.dialects import Dialects
 from kube32_sim.shell.language.expansion import expand_number, expand_pattern, expand_text, expand_words
 from kube32_sim.shell.language.parser import DECLARATIONS, Parser, estimate_parsing_steps
+from kube32_sim.shell.language.polling import Poller
 from kube32_sim.shell.language.redirections import Redirections
 from kube32_sim.shell.language.state import EXIT_TRAP, Exit, LoopJump, Return, Shell, measure_words
 from kube32_sim.shell.language.syntax import Assignment, Command, ScriptSyntaxError
@@ -462,7 +463,12 @@ class Interpreter(Shell):
             self.loop_depth -= 1
 
     async def _run_while(self, loop: syntax.While, tail: Tail) -> int:
+        poller = Poller(self)
+
         async def advance() -> bool:
+            if poller.has_polled:
+                await poller.end_round()
+                await self.run_traps()
             return bool(await self._run_condition(loop.condition)) == loop.is_until
 
         return await self._run_loop(advance, loop.body)

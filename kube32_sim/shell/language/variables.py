@@ -62,6 +62,11 @@ class Variables:
         variables.exports_all = self.exports_all
         return variables
 
+    def copy_changed(self) -> dict[str, Variable]:
+        """Return the current state of the variables that this shell has set."""
+        self._process.meter.charge(self._size // BYTES_PER_STEP)
+        return {name: variable.copy() for name, variable in self._changed.items()}
+
     def find(self, name: str) -> Variable | None:
         """Return a variable, which the caller must not change. Raise NotSimulated if its value is unknown."""
         variable = self._changed.get(name) or self._inherit(name)

@@ -6,7 +6,7 @@ from typing import Literal
 
 from kube32_sim.shell.errors import NotSimulated
 
-AssumptionKind = Literal["variable", "directory", "shell", "account"]
+AssumptionKind = Literal["variable", "directory", "shell", "account", "wget"]
 
 # A wrong assumption of these kinds can make a script fail here although it succeeds on a node. A missing feature of the
 # shell would only make the real script fail too, and the name of an account rarely decides anything.

@@ -8,7 +8,8 @@ from typing import Protocol
 from kube32_sim.shell.system.image import Image, User
 from kube32_sim.shell.system.limits import Budget
 from kube32_sim.shell.system.mounts import MountTable
-from kube32_sim.shell.system.volumes import Mount
+from kube32_sim.shell.system.network import Network
+from kube32_sim.shell.system.volumes import Mount, Volume
 from kube32_sim.shell.text import from_unicode
 
 # In a real container, runc's threads have used up the first few IDs after 1, so the first child usually gets this one.
@@ -48,6 +49,7 @@ class Container:
         shares_process_namespace: bool = False,
         seed: str = "",
         public_text: Sequence[str] = (),
+        network: Network | None = None,
     ) -> None:
         """Create a container.
 
@@ -63,6 +65,7 @@ class Container:
             shares_process_namespace: Process 1 is outside the container, so the main session has another ID.
             seed: Determines `$RANDOM`, `mktemp` and /dev/urandom.
             public_text: What messages may repeat even if a volume `holds_secrets`, such as the manifest's command.
+            network: None if no request is simulated.
         """
         self.budget = budget
         self.image = image
@@ -75,6 +78,7 @@ class Container:
         self.hostname = hostname
         self.shares_process_namespace = shares_process_namespace
         self.seed = seed
+        self.network = network
         self._public_text = public_text
         self.started_sessions = 0
         self.next_pid = _FIRST_FREE_PID
@@ -84,8 +88,11 @@ class Container:
 
     @property
     def version(self) -> int:
-        """A number that increases whenever a file in one of the container's volumes changes."""
-        return sum(volume.version for volume in self.mounts.volumes)
+        """A number that increases whenever a file in one of the container's volumes changes, or its network."""
+        return sum(source.version for source in self._list_sources())
+
+    def _list_sources(self) -> Iterable[Volume | Network]:
+        return self.mounts.volumes if self.network is None else (*self.mounts.volumes, self.network)
 
     def iter_public_text(self) -> Iterator[str]:
         """Yield the texts that are certainly no Secret's value."""
@@ -99,13 +106,13 @@ class Container:
         return _FIRST_FREE_PID <= pid < self.next_pid
 
     def watch(self, watcher: Callable[[], None]) -> None:
-        """Add a function to the `watchers` of all the container's volumes."""
-        for volume in self.mounts.volumes:
-            volume.watchers[watcher] = None
+        """Add a function to the `watchers` of all the container's volumes, and of its network."""
+        for source in self._list_sources():
+            source.watchers[watcher] = None
 
     def unwatch(self, watcher: Callable[[], None]) -> None:
-        for volume in self.mounts.volumes:
-            volume.watchers.pop(watcher, None)
+        for source in self._list_sources():
+            source.watchers.pop(watcher, None)
 
     def kill(self) -> None:
         """End all sessions with exit code 137. This also happens when process 1 exits."""

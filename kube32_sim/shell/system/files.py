@@ -82,10 +82,12 @@ class FileAccess:
     next_handle: int = 0
     stale_volume: Volume | None = None
     has_written: bool = False
+    calls: int = 0
     assumed: str = ""
 
     def call(self, function: Callable[[], T]) -> T:
         """Make a system call, and record its cost and its assumption unless it must be repeated."""
+        self.calls += 1
         self.mounts.visited_entries = 0
         self.assumed = ""
         try:

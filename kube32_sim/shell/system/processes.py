@@ -57,6 +57,7 @@ class Process:
         replacement: The child that runs the shell's last command, if the real shell might have replaced itself with
             that command instead. A signal for the shell might then have reached the command.
         deadline: The time at which the process wakes, if nothing else wakes it.
+        requests: How many requests the process and its descendants have made to the network.
     """
 
     def __init__(self, kernel: Kernel, main: Main, streams: Mapping[int, Stream], parent: Process | None) -> None:
@@ -83,6 +84,7 @@ class Process:
         self.status: int | None = None
         self.was_killed = False
         self.deadline = inf
+        self.requests = 0
         # A process gets an ID only when a script asks for it.
         self.pid = 0
         self._main = main
@@ -107,7 +109,7 @@ class Process:
 
     async def suspend(self, queue: WaitQueue | None = None, deadline: float = inf) -> None:
         """Wait for the queue, the deadline, a caught signal or the end of a child."""
-        self.kernel.is_repeatable &= deadline == inf
+        self.kernel.has_slept |= deadline < inf
         self.deadline = deadline
         await (queue or self.kernel.idle).wait()
 
@@ -115,6 +117,12 @@ class Process:
         deadline = self.meter.now + seconds
         while self.meter.now < deadline:
             await self.suspend(deadline=deadline)
+
+    def count_request(self) -> None:
+        self.kernel.has_used_network = True
+        self.requests += 1
+        if self.parent is not None:
+            self.parent.count_request()
 
     def allocate(self, size: int) -> None:
         """Count memory until the process ends. A negative size gives some back."""
@@ -273,6 +281,8 @@ class Kernel:
         root: The process that runs the session's command.
         interactive_shell: The shell that reads commands from a user, if any. When one is not simulated, that shell
             prints the reason and continues. Without one, the session ends.
+        volatile_calls: Counts the calls that may do something else when repeated, such as reading the clock.
+        failed_request: See `Session.failed_request`.
     """
 
     root: Process
@@ -301,7 +311,11 @@ class Kernel:
         self.idle = WaitQueue()
         self.process_exit = WaitQueue()
         self.file_change = WaitQueue()
-        self.is_repeatable = True
+        self.has_slept = False
+        self.has_used_network = False
+        self.volatile_calls = 0
+        self.console_writes = 0
+        self.failed_request: str | None = None
         self.interactive_shell: Process | None = None
         self._on_file_change = on_file_change
         self._seed = seed
@@ -354,11 +368,11 @@ class Kernel:
                 process.wake()
 
     def read_clock(self) -> float:
-        self.is_repeatable = False
+        self.volatile_calls += 1
         return self.meter.now
 
     def generate_random(self, size: int) -> str:
-        self.is_repeatable = False
+        self.volatile_calls += 1
         self._random_calls += 1
         self.meter.charge(size // BYTES_PER_STEP)
         return hashlib.shake_128(f"{self._seed}/{self._random_calls}".encode()).digest(size).decode("latin-1")
@@ -374,7 +388,7 @@ class Kernel:
 
     def send_signal(self, number: int, pid: int) -> bool:
         """Signal a process of the container, and return whether it exists. Signal 0 only tests for it."""
-        self.is_repeatable = False
+        self.volatile_calls += 1
         if not any(process.pid == pid for process in self.processes):
             return self._signal_other_session(number, pid)
         if number:
@@ -383,7 +397,7 @@ class Kernel:
 
     def find_processes(self, text: str) -> list[int]:
         """Return the IDs of the container's processes, except the running one, whose command line contains a text."""
-        self.is_repeatable = False
+        self.volatile_calls += 1
         if 1 not in self.container.pids:
             raise NotSimulated("it lists processes, and process 1 is not simulated")
         others = (session for session in self.container.sessions if session is not self.session)
@@ -406,8 +420,8 @@ class Kernel:
                 process.signal(number)
 
     def watch_files(self) -> None:
-        """Wake `file_change` from now on whenever one of the container's files changes."""
-        self.is_repeatable = False
+        """Wake `file_change` from now on whenever one of the container's files changes, or its network."""
+        self.volatile_calls += 1
         self.container.watch(self._on_file_change)
 
     def shut_down(self) -> None:
@@ -457,7 +471,7 @@ class _MainOutput(Stream):
         self._descriptor = descriptor
 
     async def write(self, text: str) -> None:
-        self._kernel.is_repeatable = False
+        self._kernel.volatile_calls += 1
         self._kernel.meter.charge(1 + text.count("\n"))
         main = self._kernel.container.pids.get(1)
         if main is None:

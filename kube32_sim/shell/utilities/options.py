@@ -36,6 +36,7 @@ def parse_options(
     letters: str = "",
     *,
     gnu_names: Mapping[str, str] = {},
+    long_names: Mapping[str, str] = {},
     program: str = "",
     stops_at_operand: bool = False,
 ) -> tuple[Options, list[str]]:
@@ -44,6 +45,7 @@ def parse_options(
     Args:
         letters: The supported options, each followed by a colon if it takes a value.
         gnu_names: The letter for each long option that GNU's version has.
+        long_names: The key in the result for each long option that every version has, and a colon if it takes a value.
     """
     process.meter.charge(len(arguments) // 16)
     sequence = []
@@ -60,6 +62,11 @@ def parse_options(
             continue
         rest = word[1:]
         name, equals, value = word[2:].partition("=")
+        if word.startswith("--") and (key := long_names.get(name)):
+            needs_word = key.endswith(":") and not equals
+            if words or not needs_word:
+                sequence.append((key.removesuffix(":"), words.pop() if needs_word else value))
+                continue
         if word.startswith("--") and name in gnu_names and (not equals or f"{gnu_names[name]}:" in letters):
             require(process, f"--{name}", "gnu")
             rest = gnu_names[name] + value

@@ -11,6 +11,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from kube32_sim.shell.programs import PROGRAMS
+from kube32_sim.shell.system.network import CLIENTS
 from tests.conformance.shell import driver
 
 RECORDINGS = Path(__file__).with_name("recordings")
@@ -44,7 +45,7 @@ def create_root(root: Path, dialect: str) -> None:
     (root / "dev/fd").symlink_to("/proc/self/fd")
 
     copies = {root / "usr/bin/busybox": _find("busybox")}
-    for name in PROGRAMS:
+    for name in PROGRAMS.keys() - set(CLIENTS):
         # Debian's BusyBox has no printenv, and kill, pgrep and which are not among GNU's core utilities.
         if name in ("bash", "dash", "printenv") or (dialect != "ash" and name not in ("ash", "kill", "pgrep", "which")):
             copies[root / "usr/bin" / name] = _find(dialect if name == "sh" else name)

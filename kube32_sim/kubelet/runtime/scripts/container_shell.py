@@ -20,6 +20,7 @@ from kube32_sim.kubelet.runtime.records import AttemptRecord
 from kube32_sim.kubelet.runtime.references import expand_words, find_expansion_obstacle
 from kube32_sim.kubelet.runtime.scripts.files import create_shell_state
 from kube32_sim.kubelet.runtime.scripts.inputs import ShellInputs
+from kube32_sim.kubelet.runtime.scripts.network import ContainerNetwork
 from kube32_sim.kubelet.runtime.scripts.projections import read_projection
 from kube32_sim.kubelet.runtime.scripts.runner import API_RETRY_SECONDS, ScheduledSession, ScriptRunner
 from kube32_sim.kubelet.runtime.scripts.state import ShellState
@@ -46,6 +47,7 @@ class ContainerShell:
         self._log = log
         self._data = PodData(owner)
         self._scheduled: dict[Session, ScheduledSession] = {}
+        self._network: ContainerNetwork | None = None
         self._filled: list[Volume] = []
         self._hooks: dict[Session, HookKind] = {}
 
@@ -84,7 +86,9 @@ class ContainerShell:
         """Return the container's files and processes. Raise RemoteCommandError if the attempt has ended."""
         record = self._record
         if record.shell is None and record.is_running:
-            record.shell = create_shell_state(self._owner, record, self._runner.budget, inputs)
+            if self._runner.network is not None:
+                self._network = ContainerNetwork(self._runner.network, self._owner.pod)
+            record.shell = create_shell_state(self._owner, record, self._runner.budget, inputs, self._network)
             if record.has_unknown_files:
                 record.shell.add_unknown_writer()
             record.shell.container.watch(self._on_file_change)
@@ -104,6 +108,8 @@ class ContainerShell:
         """End all commands and free the container's own files, because the attempt has ended."""
         for scheduled in tuple(self._scheduled.values()):
             scheduled.close()
+        if self._network is not None:
+            self._network.close()
         self._record.shell_inputs = None
         if (state := self._record.shell) is not None:
             self._record.shell = None

@@ -16,6 +16,7 @@ from kube32_sim.kubelet.runtime.pod_handle import PodHandle
 from kube32_sim.kubelet.runtime.records import AttemptRecord
 from kube32_sim.kubelet.runtime.references import expand_references
 from kube32_sim.kubelet.runtime.scripts.inputs import Projection, ShellInputs
+from kube32_sim.kubelet.runtime.scripts.network import ContainerNetwork
 from kube32_sim.kubelet.runtime.scripts.state import TERMINATION_LOG, LazyVolume, ShellState
 from kube32_sim.kubelet.runtime.stock_images import (
     DEFAULT_PATH,
@@ -36,7 +37,9 @@ _HOST_FILE = "file"
 _SHARED_MEMORY_BYTES = 64 << 20  # the size of /dev/shm in containerd and CRI-O
 
 
-def create_shell_state(owner: PodHandle, record: AttemptRecord, budget: Budget, inputs: ShellInputs) -> ShellState:
+def create_shell_state(
+    owner: PodHandle, record: AttemptRecord, budget: Budget, inputs: ShellInputs, network: ContainerNetwork | None
+) -> ShellState:
     """Create an attempt's container."""
     environment, projections = inputs
     pod = owner.pod
@@ -83,6 +86,7 @@ def create_shell_state(owner: PodHandle, record: AttemptRecord, budget: Budget, 
             pod["spec"].get("shareProcessNamespace") or pod["spec"].get("hostPID") or spec.get("targetContainerName")
         ),
         seed=record.attempt.container_id,
+        network=network,
         public_text=[
             *(spec.get("command") or ()),
             *(spec.get("args") or ()),

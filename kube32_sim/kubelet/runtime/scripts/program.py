@@ -172,6 +172,8 @@ class ShellProgram:
         version = state.container.version
         has_more = session.run(self._owner.clock.now(), MAX_CATCH_UP_STEPS)
         has_failed = isinstance(session.result, NotSimulated | StartError)
+        if session.has_used_network:  # The Services may have answered differently then.
+            return False
         # A script with a trap cannot be continued, because an exec command may have sent it a signal before the
         # restart.
         return not (has_more or has_failed or session.handles_signals or state.container.version != version)
@@ -180,6 +182,7 @@ class ShellProgram:
         assert self._scheduled is not None
         session = self._scheduled.session
         result = session.result
+        self._record.failed_request = session.failed_request
         self._end_startup(is_waiting=result is None)
         if isinstance(result, StartError):
             started_at = self._record.attempt.started_at

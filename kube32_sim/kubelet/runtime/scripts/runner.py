@@ -12,6 +12,7 @@ from kube32_sim.apimachinery.clock.activity import Signal
 from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.clock.timers import Callback, do_nothing
 from kube32_sim.apimachinery.util.tasks import yield_to_loop
+from kube32_sim.kubelet.runtime.scripts.network import ClusterNetwork
 from kube32_sim.shell import Budget, NotSimulated, Output, Session, Volume
 
 log = logging.getLogger(__name__)
@@ -138,8 +139,9 @@ class ScriptRunner:
     turn's effects only when it has ended.
     """
 
-    def __init__(self, clock: Clock) -> None:
+    def __init__(self, clock: Clock, network: ClusterNetwork | None = None) -> None:
         self.clock = clock
+        self.network = network
         self.budget = Budget()
         self._ready: dict[ScheduledSession, None] = {}
         self._current: ScheduledSession | None = None

@@ -1,0 +1,51 @@
+"""What a container's clients can know about the cluster's network. No packet is sent."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import NamedTuple, Protocol
+
+CLIENTS = ("curl", "nc", "nslookup", "wget")
+
+
+class Response(NamedTuple):
+    """An HTTP response. `head` has the status line, the headers and the empty line after them."""
+
+    status: int
+    head: bytes
+    body: bytes
+
+
+class Destination(NamedTuple):
+    """Where a name or an address in the cluster leads.
+
+    Attributes:
+        name: The fully qualified name.
+        addresses: Empty if the name does not resolve.
+        problem: Which Service a connection needs and why it fails, or None if it succeeds.
+        response: None if it is unknown.
+    """
+
+    name: str
+    addresses: tuple[str, ...]
+    problem: str | None = None
+    response: Response | None = None
+
+
+class Network(Protocol):
+    """The cluster's Services, as one container sees them.
+
+    Attributes:
+        nameserver: The address of the cluster's DNS server.
+        version: Increases whenever an earlier result of `find` may have changed. `watchers` are then called.
+    """
+
+    nameserver: str
+    version: int
+    watchers: dict[Callable[[], None], None]
+
+    def find(self, host: str, port: int | None, path: str | None) -> Destination | None:
+        """Resolve a host, connect to a TCP port if there is one, and request a path if there is one.
+
+        Return None if the host may be outside the cluster.
+        """

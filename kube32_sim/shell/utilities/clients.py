@@ -1,0 +1,231 @@
+"""Network clients: BusyBox's `nc -z`, `nslookup` and `wget`, and `curl`. They reach only the cluster's Services."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+from urllib.parse import urlsplit
+
+from kube32_sim.shell.errors import NotSimulated, quote, unsupported
+from kube32_sim.shell.redaction import redact
+from kube32_sim.shell.system.network import Destination, Response
+from kube32_sim.shell.system.processes import Process
+from kube32_sim.shell.utilities.options import Options, parse_count, parse_options, reject, report_error, require
+
+_DEFAULT_PORTS = {"http": 80, "https": 443}
+_PROXY_VARIABLES = ("http_proxy", "https_proxy", "HTTPS_PROXY", "all_proxy", "ALL_PROXY")
+_REQUEST_STEPS = 5
+
+# Many of these options have no effect, because a reply takes no time and depends only on the port and the path.
+_WGET_LETTERS = "qSO:T:t:U:n:"
+_WGET_NAMES = {
+    "quiet": "q", "server-response": "S", "output-document": "O:", "spider": "spider", "timeout": "T:", "tries": "t:",
+    "user-agent": "U:", "header": "header:", "post-data": "post-data:", "no-verbose": "no-verbose",
+    "no-check-certificate": "no-check-certificate",
+}  # fmt: skip
+_CURL_LETTERS = "4fGgIikLSsvA:D:d:H:m:o:u:w:X:"
+_CURL_NAMES = {
+    "fail": "f", "head": "I", "include": "i", "insecure": "k", "location": "L", "show-error": "S", "silent": "s",
+    "verbose": "v", "user-agent": "A:", "data": "d:", "data-binary": "d:", "header": "H:", "max-time": "m:",
+    "output": "o:", "user": "u:", "write-out": "w:", "request": "X:", "connect-timeout": "connect-timeout:",
+    "retry": "retry:", "retry-delay": "retry-delay:", "retry-max-time": "retry-max-time:",
+    "retry-connrefused": "retry-connrefused", "retry-all-errors": "retry-all-errors",
+}  # fmt: skip
+
+_GNU_WGET_NETWORK_FAILURE = 4
+_GNU_WGET_SERVER_ERROR = 8
+_CURL_UNRESOLVED = 6
+_CURL_REFUSED = 7
+_CURL_HTTP_ERROR = 22
+_CURL_WRITE_ERROR = 23
+_CURL_TRANSIENT_STATUSES = (408, 429, 500, 502, 503, 504)
+_CURL_MAX_BACKOFF_SECONDS = 600
+
+
+class _Url(NamedTuple):
+    scheme: str
+    host: str
+    port: int
+    path: str
+
+
+def _find(process: Process, host: str, port: int | None = None, path: str | None = None) -> Destination:
+    """Return where a request leads. Raise NotSimulated unless that is in the cluster."""
+    network = process.kernel.container.network
+    if network is None:
+        raise unsupported(f'the program "{process.name}"')
+    process.meter.charge(_REQUEST_STEPS)
+    process.count_request()
+    destination = network.find(host, port, path)
+    if destination is None:
+        raise NotSimulated(f'the program "{process.name}" is simulated only for Services, and not for {quote(host)}')
+    # The problem names the Service and the port, which a Secret may have supplied.
+    words = host.split(".") + ([] if port in (None, *_DEFAULT_PORTS.values()) else [str(port)])
+    is_public = destination.problem is None or all(redact(word) == word for word in words)
+    process.kernel.failed_request = destination.problem if is_public else "a Service that a Secret may name"
+    return destination
+
+
+def _parse_url(process: Process, arguments: list[str], operands: list[str]) -> _Url:
+    if len(operands) != 1:
+        raise reject(process, arguments)
+    if any(process.environment.get(name, "") != "" for name in _PROXY_VARIABLES):
+        raise unsupported(f"{process.name} with a proxy")
+    try:
+        url = urlsplit(operands[0] if "://" in operands[0] else f"http://{operands[0]}")
+        default_port = _DEFAULT_PORTS[url.scheme]
+        path = (url.path or "/") + (f"?{url.query}" if url.query else "")
+        return _Url(url.scheme, url.hostname or "", url.port or default_port, path)
+    except (KeyError, ValueError):
+        raise reject(process, arguments) from None
+
+
+def _request(process: Process, url: _Url) -> Destination:
+    """Return a destination that has either a problem or a response."""
+    destination = _find(process, url.host, url.port, url.path if url.scheme == "http" else None)
+    if destination.problem is None and destination.response is None:
+        reason = "it uses TLS" if url.scheme == "https" else "no behavior's `http` gives the reply"
+        raise NotSimulated(f'the program "{process.name}" is not simulated for {quote(url.host)}, because {reason}')
+    return destination
+
+
+async def _save(process: Process, path: str, data: bytes) -> None:
+    if path == "-":
+        await process.write(data.decode("latin-1"))
+    else:
+        with await process.open(path, "write") as stream:
+            await process.write(data.decode("latin-1"), stream)
+
+
+async def _log_head(process: Process, response: Response, prefix: str) -> None:
+    await process.write("".join(f"{prefix}{line}\n" for line in response.head.decode().splitlines()), 2)
+
+
+async def nc(process: Process, arguments: list[str]) -> int:
+    options, operands = parse_options(process, arguments, "zvw:")
+    if "z" not in options or len(operands) != 2:
+        raise reject(process, arguments)
+    host, port = operands[0], parse_count(process, operands[1])
+    destination = _find(process, host, port)
+    if not destination.addresses:
+        await process.report(f"bad address '{host}'")
+    elif destination.problem is None and "v" in options:
+        await process.write(f"{host} ({destination.addresses[0]}:{port}) open\n", 2)
+    return 0 if destination.problem is None else 1
+
+
+async def nslookup(process: Process, arguments: list[str]) -> int:
+    operands = [word for word in arguments if word.lower() != "-type=a"]
+    if len(operands) != 1 or operands[0].startswith("-"):
+        raise reject(process, arguments)
+    (host,) = operands
+    destination = _find(process, host)
+    if host in destination.addresses:
+        raise unsupported("a reverse lookup with nslookup")
+    assert process.kernel.container.network is not None
+    server = process.kernel.container.network.nameserver
+    answer = "".join(f"Name:\t{destination.name}\nAddress: {address}\n" for address in destination.addresses)
+    failure = f"** server can't find {destination.name}: NXDOMAIN\n"
+    await process.write(f"Server:\t\t{server}\nAddress:\t{server}:53\n\n{answer or failure}\n")
+    return 0 if answer else 1
+
+
+async def wget(process: Process, arguments: list[str]) -> int:
+    options, operands = parse_options(process, arguments, _WGET_LETTERS, long_names=_WGET_NAMES)
+    url = _parse_url(process, arguments, operands)
+    _, addresses, _, response = _request(process, url)
+    if not addresses:
+        return await _fail_wget(process, f"bad address '{url.host}'", _GNU_WGET_NETWORK_FAILURE)
+    if "q" not in options:
+        await process.write(f"Connecting to {url.host}:{url.port} ({addresses[0]}:{url.port})\n", 2)
+    if response is None:
+        message = f"can't connect to remote host ({addresses[0]}): Connection refused"
+        return await _fail_wget(process, message, _GNU_WGET_NETWORK_FAILURE)
+    if "S" in options:
+        await _log_head(process, response, "  ")
+    if response.status >= 400:
+        status_line = response.head.decode().splitlines()[0]
+        return await _fail_wget(process, f"server returned error: {status_line}", _GNU_WGET_SERVER_ERROR)
+    if response.status >= 300:
+        raise unsupported("a redirection without a location")
+    return 0 if "spider" in options else await _save_download(process, options, url, response.body)
+
+
+async def _fail_wget(process: Process, message: str, gnu_status: int) -> int:
+    if process.toolset is None:
+        process.kernel.assumptions.add("wget", "the image's wget is that of BusyBox")
+    await process.report(message)
+    return gnu_status if process.toolset == "gnu" else 1
+
+
+async def _save_download(process: Process, options: Options, url: _Url, body: bytes) -> int:
+    path = options.get("O") or url.path.rpartition("/")[2] or "index.html"
+    try:
+        if "O" not in options and await process.files.find(path, skip_unknown=True):
+            require(process, "downloading a file that exists", "busybox")
+            await process.report(f"can't open '{path}': File exists")
+            return 1
+        await _save(process, path, body)
+    except OSError as error:
+        require(process, "the exit code for a file that cannot be written", "busybox")
+        await report_error(process, path, error, "open")
+        return 1
+    return 0
+
+
+async def curl(process: Process, arguments: list[str]) -> int:
+    options, operands = parse_options(process, arguments, _CURL_LETTERS, long_names=_CURL_NAMES)
+    url = _parse_url(process, arguments, operands)
+    if "%" in options.get("w", "").replace("%{http_code}", "") or options.get("d", "").startswith("@"):
+        raise reject(process, arguments)
+    retries, delay, max_time = (
+        parse_count(process, options.get(name, "0")) for name in ("retry", "retry-delay", "retry-max-time")
+    )
+    start = process.meter.now
+    backoff = 1
+    while True:
+        destination = _request(process, url)
+        status = await _transfer(process, options, url, destination)
+        http_status = destination.response.status if destination.response else 0
+        is_transient = (
+            status == _CURL_UNRESOLVED
+            or http_status in _CURL_TRANSIENT_STATUSES
+            or (status == _CURL_REFUSED and "retry-connrefused" in options)
+            or (status != 0 and "retry-all-errors" in options)
+        )
+        is_late = max_time and process.meter.now - start >= max_time
+        if not retries or not is_transient or is_late:
+            break
+        await process.sleep(delay or backoff)
+        retries -= 1
+        backoff = min(2 * backoff, _CURL_MAX_BACKOFF_SECONDS)
+    await process.write(options.get("w", "").replace("%{http_code}", f"{http_status:03}").replace("\\n", "\n"))
+    return status
+
+
+async def _transfer(process: Process, options: Options, url: _Url, destination: Destination) -> int:
+    """Write the outcome of one of curl's attempts, and return its exit code."""
+
+    async def fail(status: int, message: str) -> int:
+        if "s" not in options or "S" in options:
+            await process.report(f"({status}) {message}")
+        return status
+
+    response = destination.response
+    if not destination.addresses:
+        return await fail(_CURL_UNRESOLVED, f"Could not resolve host: {url.host}")
+    if response is None:
+        message = f"Failed to connect to {url.host} port {url.port} after 0 ms: Couldn't connect to server"
+        return await fail(_CURL_REFUSED, message)
+    if "v" in options:
+        await _log_head(process, response, "< ")
+    is_failure = "f" in options and response.status >= 400
+    head = response.head if options.has_any("iI") else b""
+    body = b"" if is_failure or "I" in options else response.body
+    try:
+        if "D" in options:
+            await _save(process, options["D"], response.head)
+        if head or not is_failure:
+            await _save(process, options.get("o", "-"), head + body)
+    except OSError:
+        return await fail(_CURL_WRITE_ERROR, "Failure writing output to destination")
+    return await fail(_CURL_HTTP_ERROR, f"The requested URL returned error: {response.status}") if is_failure else 0

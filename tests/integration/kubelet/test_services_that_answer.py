@@ -1,0 +1,340 @@
+"""`wget`, `curl`, `nc -z` and `nslookup` in containers, whose requests follow the Services' endpoints."""
+
+from __future__ import annotations
+
+import pytest
+
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.client import CONFIG_MAPS, NAMESPACES, SECRETS, SERVICES, Resource
+from kube32_sim.features.why.diagnosis import PodDiagnoser
+from tests.support.objects import service
+from tests.support.pod_cluster import PodCluster, container, running_pod_cluster
+from tests.support.scripts import EMPTY_DIR, SHARED, Execution, execute, list_notices, script
+
+HTTP = [
+    {"port": 8080, "path": "/", "body": "fine\n"},
+    {"port": 8080, "path": "/broken*", "status": 503, "body": "no\n"},
+]
+CURL = "curlimages/curl"
+WAIT = "until nc -z web 80; do sleep 2; done"
+DAY = 86400
+
+
+async def add_service(pods: PodCluster, name: str = "web", **spec) -> str:
+    created = await pods.client.create(SERVICES, "default", service(name, {"app": name}, **spec))
+    return created["spec"].get("clusterIP", "")
+
+
+async def add_server(pods: PodCluster, name: str = "server", *, is_ready: bool = True, **spec) -> None:
+    main = container("server", ports=[{"name": "http", "containerPort": 8080}])
+    gates = [] if is_ready else [{"conditionType": "example.com/ready"}]
+    await pods.create(main, name=name, metadata={"labels": {"app": "web"}}, readinessGates=gates, **spec)
+
+
+async def add_website(pods: PodCluster, **spec) -> str:
+    await pods.set_behavior(match={"container": "server"}, http=HTTP)
+    await add_server(pods)
+    return await add_service(pods, **spec)
+
+
+async def run(pods: PodCluster, text: str, image: str = "busybox", **spec) -> Execution:
+    await pods.create(script("sleep infinity", image=image), **spec)
+    return await execute(pods, text)
+
+
+async def describe_problem(pods: PodCluster) -> str:
+    (problem,) = PodDiagnoser(pods.cluster.registry, pods.cluster.runtime).diagnose([await pods.get_pod()])
+    return problem.message
+
+
+def count_steps(pods: PodCluster, name: str = "main") -> int:
+    (attempt,) = (pod.running[name] for pod in pods.cluster.runtime.pods.values() if name in pod.running)
+    return sum(session.steps for session in attempt.record.shell.container.sessions)
+
+
+@pytest.mark.parametrize("profile", ["kube32", "kubernetes"])
+async def test_request_follows_the_endpoints_to_a_named_target_port(profile):
+    async with running_pod_cluster(profile, nodes=2) as pods:
+        await add_website(pods, ports=[{"port": 80, "targetPort": "http"}])
+        assert await run(pods, "wget -qO- web") == Execution("fine\n", 0)
+        await pods.delete("server", gracePeriodSeconds=0)
+        assert (await execute(pods, "wget -qO- web")).code == 1
+
+
+async def test_service_has_all_of_its_names_and_its_address(pods):
+    address = await add_website(pods)
+    names = (
+        f"web WEB web.default web.default.svc web.default.svc.cluster.local web.default.svc.cluster.local. {address}"
+    )
+    assert await run(pods, f"for host in {names}; do wget -qO- http://$host:80/; done") == Execution("fine\n" * 7, 0)
+
+
+async def test_bare_name_is_resolved_in_the_pods_own_namespace(pods):
+    await pods.client.create(NAMESPACES, "", {"metadata": {"name": "other"}})
+    await pods.client.create(SERVICES, "other", service("db", {"app": "db"}))
+    assert await run(pods, "nc -z db.other 80") == Execution("", 1)
+    assert (await execute(pods, "nc -z db 80")).code == 127
+
+
+@pytest.mark.parametrize(
+    ("command", "code", "output"),
+    [
+        ("nc -zv -w 2 web 80 2>&1 | cut -d' ' -f3", 0, "open\n"),
+        ("nc -z web 81", 1, ""),
+        ("nc -z empty 80 -w1", 1, ""),
+        ("nc -z kubernetes.default 443", 0, ""),
+        ("nc -z missing.default.svc 80", 1, "nc: bad address 'missing.default.svc'\n"),
+        ("nslookup empty | grep Name", 0, "Name:\tempty.default.svc.cluster.local\n"),
+        ("nslookup missing.default.svc.cluster.local >/dev/null", 1, ""),
+        ("wget -q web && cat index.html", 0, "fine\n"),
+        ("wget -q web; wget -q web", 1, "wget: can't open 'index.html': File exists\n"),
+        ("wget -q --spider --timeout 10 --tries=1 'web/?a=b' && test ! -e index.html", 0, ""),
+        ("wget -qO- web/broken", 1, "wget: server returned error: HTTP/1.1 503 Service Unavailable\n"),
+        ("wget -qO- web/other", 1, "wget: server returned error: HTTP/1.1 404 Not Found\n"),
+        ("wget -qS --spider web 2>&1 | head -n 1", 0, "  HTTP/1.1 200 OK\n"),
+        ("wget -qO /no/file web", 1, "wget: can't open '/no/file': No such file or directory\n"),
+        ("wget https://empty:80 2>/dev/null", 1, ""),
+    ],
+)
+async def test_busybox_clients(pods, command, code, output):
+    await add_website(pods)
+    await add_service(pods, "empty")
+    assert await run(pods, command) == Execution(output, code)
+
+
+@pytest.mark.parametrize(
+    ("command", "code", "output"),
+    [
+        ("curl -s -XPUT -H 'A: b' --data x web", 0, "fine\n"),
+        ("curl -s web/broken", 0, "no\n"),
+        ("curl -fsS web/broken", 22, "curl: (22) The requested URL returned error: 503\n"),
+        ("curl -sI web", 0, "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\n"),
+        ("curl -sD - web", 0, "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nfine\n"),
+        ("curl --silent --output /dev/null --write-out '%{http_code}\\n' web/other", 0, "404\n"),
+        ("curl -sw '%{http_code}' web:81", 7, "000"),
+        ("curl -s --retry 5 web:81", 7, ""),
+        ("curl missing.default.svc", 6, "curl: (6) Could not resolve host: missing.default.svc\n"),
+    ],
+)
+async def test_curl(pods, command, code, output):
+    await add_website(pods)
+    assert await run(pods, command, CURL) == Execution(output, code)
+
+
+async def test_curl_retries_with_a_growing_delay(pods):
+    await add_service(pods)
+    await pods.create(script("curl --retry 3 --retry-connrefused web", image=CURL), restartPolicy="Never")
+    await pods.expect_exit("Error:7", after=1 + 2 + 4)
+
+
+@pytest.mark.parametrize(
+    ("command", "image"),
+    [
+        ("wget example.com", "busybox"),
+        ("nc -z missing 80", "busybox"),
+        ("nc -z localhost 80", "busybox"),
+        ("nc -z 192.0.2.1 80", "busybox"),
+        ("nslookup kube-dns.kube-system.svc", "busybox"),
+        ("nslookup external.default.svc", "busybox"),
+        ("wget https://web:80", "busybox"),
+        ("wget web:81", "busybox"),
+        ("http_proxy=http://proxy wget web", "busybox"),
+        ("nc web 80", "busybox"),
+        ("curl web", "busybox"),
+        ("wget web", "debian"),
+        ("curl -w '%{time_total}' web", CURL),
+        ("command -v curl", CURL),
+    ],
+)
+async def test_request_whose_result_is_unknown_is_not_simulated(pods, command, image):
+    await add_website(pods, ports=[{"name": "a", "port": 80, "targetPort": 8080}, {"name": "b", "port": 81}])
+    await add_service(pods, "external", type="ExternalName", externalName="example.com")
+    result = await run(pods, command, image)
+    assert result.code == 127
+    assert "the command is not simulated" in result.output
+
+
+@pytest.mark.parametrize(
+    "spec",
+    [{"dnsPolicy": "Default"}, {"hostAliases": [{"ip": "192.0.2.1", "hostnames": ["web"]}]}, {"hostname": "web"}],
+)
+async def test_name_that_cluster_dns_does_not_answer_is_not_simulated(pods, spec):
+    await add_service(pods)
+    assert (await run(pods, "nc -z web 80", **spec)).code == 127
+
+
+@pytest.mark.parametrize("mode", ["assume", "fail"])
+@pytest.mark.parametrize("image", ["busybox", "example.com/tools"])
+async def test_service_without_endpoints_fails_a_helm_test_in_every_mode(mode, image):
+    async with running_pod_cluster(on_unsimulated=mode) as pods:
+        await add_service(pods)
+        main = container(image=image, command=["wget"], args=["web:80"])
+        assert await pods.run_once(main, metadata={"annotations": {"helm.sh/hook": "test"}}) == "Error:1"
+
+
+async def test_headless_service_leads_to_its_ready_pods_on_any_port(pods):
+    await pods.set_behavior(match={"container": "server"}, http=HTTP)
+    await add_service(pods, clusterIP="None", ports=[{"port": 80}])
+    await add_server(pods, "b", is_ready=False, hostname="b", subdomain="web")
+    assert (await run(pods, "nslookup web")).code == 1
+    await add_server(pods, "a", hostname="a", subdomain="web")
+    assert await execute(pods, "wget -qO- web:8080; wget -qO- a.web:8080") == Execution("fine\nfine\n", 0)
+    assert (await pods.get_status("a"))["podIP"] in (await execute(pods, "nslookup a.web.default.svc")).output
+    assert await execute(pods, "nc -z b.web 8080") == Execution("nc: bad address 'b.web'\n", 1)
+
+
+async def test_service_can_publish_pods_that_are_not_ready(pods):
+    await add_service(pods, publishNotReadyAddresses=True)
+    await add_server(pods, is_ready=False)
+    assert (await run(pods, "nc -z web 80")).code == 0
+
+
+async def test_service_without_a_selector_follows_the_endpoints_that_a_user_wrote(pods):
+    await pods.client.create(SERVICES, "default", service("db", None))
+    assert (await run(pods, "nc -z db 80")).code == 1
+    subsets = [{"addresses": [{"ip": "192.0.2.1"}], "ports": [{"port": 5432}]}]
+    await pods.client.create(
+        Resource("", "v1", "endpoints"), "default", {"metadata": {"name": "db"}, "subsets": subsets}
+    )
+    await pods.cluster.settle()
+    assert (await execute(pods, "nc -z db 80")).code == 0
+
+
+@pytest.mark.parametrize(
+    "loop",
+    [
+        WAIT,
+        "until nc -z web 80; do echo waiting; sleep 2; done",
+        "while ! timeout 1 nc -z web 80 >/dev/null; do sleep 2; done",
+        'until [ "$(wget -qO- web)" = fine ]; do sleep 2; done',
+    ],
+)
+async def test_waiting_loop_costs_nothing_and_resumes_on_its_beat(pods, loop):
+    await pods.set_behavior(match={"container": "server"}, http=HTTP)
+    await add_service(pods)
+    await pods.create(script(loop), restartPolicy="Never", wait=1000)
+    steps = count_steps(pods)
+    await pods.advance(30 * DAY + 0.5)
+    assert count_steps(pods) == steps
+    await add_server(pods)
+    await pods.expect_exit("Completed:0", after=1.5)
+
+
+async def test_waiting_loop_logs_its_first_rounds(pods):
+    await add_service(pods)
+    await pods.create(script("until nc -z web 80; do echo waiting; sleep 2; done"), wait=599)
+    assert await pods.read_log() == "waiting\n" * 300
+
+
+@pytest.mark.parametrize("body", [":", "i=$((i + 1))"])
+async def test_loop_without_a_sleep_stays_within_the_limits(pods, body):
+    await add_service(pods)
+    await pods.create(initContainers=[script(f"until nc -z web 80; do {body}; done", "wait")], wait=60)
+    assert await pods.get_state("wait") == "Running"
+    await add_server(pods)
+    await pods.advance(1)
+    assert await pods.get_state() == "Running"
+    assert await list_notices(pods) == []
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "i=0; until nc -z web 80; do [ $((i += 1)) -gt 400 ] && exit 1; sleep 2; done",
+        "end=$(($(date +%s) + 800)); until nc -z web 80; do [ $(date +%s) -ge $end ] && exit 1; sleep 2; done",
+        "seq 400 | tr -d 0-9 | while read line; do nc -z web 80; sleep 2; done; exit 1",
+        f"timeout 800 sh -c '{WAIT}' || exit 1",
+        "(sleep 799; touch stop) & until nc -z web 80 || [ -e stop ]; do sleep 2; done; exit 1",
+    ],
+)
+async def test_loop_that_gives_up_does_so_on_time(pods, text):
+    await add_service(pods)
+    await pods.create(script(text), restartPolicy="Never")
+    await pods.expect_exit("Error:1", after=800)
+
+
+async def test_loop_beside_a_waiting_one_keeps_running(pods):
+    await add_service(pods)
+    await pods.create(
+        script("until nc -z web 80; do i=$((i+1)); sleep 2; done & while echo; do sleep 2; done"), wait=999
+    )
+    assert await pods.read_log() == "\n" * 500
+
+
+async def test_waiting_loop_handles_a_signal(pods):
+    await add_service(pods)
+    await pods.create(script(f"trap 'exit 0' TERM; {WAIT}"), wait=101)
+    await pods.delete()
+    await pods.advance(1)
+    assert pods.list_statuses()[-2:] == ["Succeeded Completed:0", "deleted"]
+
+
+async def test_waiting_loop_sees_a_change_to_a_mounted_config_map(pods):
+    await add_service(pods)
+    await pods.client.create(CONFIG_MAPS, "default", {"metadata": {"name": "c"}, "data": {"host": "web"}})
+    main = script("until nc -z $(cat /shared/host) 443; do sleep 2; done", **SHARED)
+    await pods.create(main, volumes=[{"name": "shared", "configMap": {"name": "c"}}], restartPolicy="Never", wait=600)
+    await pods.client.patch(CONFIG_MAPS, "default", "c", {"data": {"host": "kubernetes"}})
+    await pods.advance(180)
+    assert await pods.get_state() == "Completed:0"
+
+
+@pytest.mark.parametrize("command", [["nc", "-z", "web", "80"], ["wget", "--spider", "web"]])
+async def test_exec_probe_follows_the_service(pods, command):
+    await add_service(pods)
+    await add_server(pods)
+    await pods.create(container(image="busybox", args=["sleep", "inf"], readinessProbe={"exec": {"command": command}}))
+    await pods.advance(30 * DAY)
+    assert (await pods.get_condition("Ready"))["status"] == "True"
+    await pods.delete("server", gracePeriodSeconds=0)
+    await pods.advance(40)
+    assert (await pods.get_condition("Ready"))["status"] == "False"
+
+
+async def test_changed_reply_reaches_a_waiting_loop(pods):
+    await add_website(pods)
+    await pods.create(script("until wget -q --spider web/new; do sleep 2; done"), restartPolicy="Never", wait=1001)
+    await pods.set_behavior(match={"container": "server"}, http=[{"port": 8080}])
+    await pods.expect_exit("Completed:0", after=1)
+
+
+async def test_why_names_the_service_that_an_init_container_waits_for(pods):
+    await add_service(pods)
+    await pods.create(initContainers=[script(WAIT, "wait")], volumes=EMPTY_DIR, wait=10)
+    prefix = "init container wait waits for Service default/web, which has no ready endpoint: "
+    assert await describe_problem(pods) == prefix + "its selector matches no pod that has started"
+    await add_server(pods, is_ready=False)
+    await pods.advance(2)
+    assert await describe_problem(pods) == prefix + "it selects 1 pod, and none is ready"
+
+
+async def test_why_hides_a_service_whose_name_is_secret(pods):
+    await add_service(pods, "hidden")
+    await pods.client.create(SECRETS, "default", {"metadata": {"name": "s"}, "stringData": {"HOST": "hidden"}})
+    wait = script("until nc -z $HOST 80; do sleep 2; done", "wait", envFrom=[{"secretRef": {"name": "s"}}])
+    await pods.create(initContainers=[wait])
+    assert await describe_problem(pods) == "init container wait waits for a Service that a Secret may name"
+
+
+async def test_script_that_has_made_requests_is_not_replayed_in_a_copy(pods):
+    await add_service(pods)
+    await pods.create(script(f"{WAIT}; sleep 600"), wait=10)
+    async with pods.cluster.copy() as copy:
+        await copy.settle()
+        (notice,) = await list_notices(PodCluster(copy))
+        assert "what it did before the server restarted" in notice
+
+
+@pytest.mark.parametrize(
+    ("entry", "field"),
+    [
+        ({}, "port"),
+        ({"port": 65536}, "port"),
+        ({"port": 80, "path": "health"}, "path"),
+        ({"port": 80, "status": 0}, "status"),
+        ({"port": 80, "status": 204, "body": "x"}, "status"),
+    ],
+)
+async def test_invalid_reply_is_rejected(pods, entry, field):
+    with pytest.raises(ApiError, match=rf"spec\.http\[0\]\.{field}"):
+        await pods.set_behavior(http=[entry])
