@@ -120,7 +120,7 @@ class ClusterNetwork:
     def _read_slices(self, service: _Service) -> Iterator[_Endpoint]:
         slices = self._store.list(ENDPOINT_SLICES, service.obj["metadata"]["namespace"])
         for obj in (stored.get_object() for stored in slices if service.depends_on(stored)):
-            ports = {port.get("name") or "": port.get("port") for port in _list_tcp_ports(obj)}
+            ports = {port.get("name") or "": port.get("port", 0) for port in _list_tcp_ports(obj)}
             yield from (_Endpoint.parse(entry, ports) for entry in obj.get("endpoints") or () if entry.get("addresses"))
 
     def _forget_all(self, event: Event) -> None:
