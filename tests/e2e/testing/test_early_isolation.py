@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterator
 
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.testing import Kube32
 from tests.support.plugin import DISABLED_PLUGINS, Suite
 
@@ -54,16 +52,8 @@ def test_it():
 
 
 @pytest.fixture(autouse=True)
-def keep_modules(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Stop pytester from unloading the modules that a cluster imports, since C extensions cannot be loaded twice."""
-    monkeypatch.setattr("_pytest.pytester.SysModulesSnapshot.restore", lambda _: None)
-
-
-@pytest.fixture
-def production(suite: Suite) -> Iterator[Kube32]:
+def write_app(suite: Suite) -> None:
     suite.write(app=APP)
-    with Cluster(nodes=0, kubeconfig=suite.home / ".kube/config") as cluster:
-        yield cluster
 
 
 @pytest.mark.parametrize("options", [(), pytest.param(("-n", "1"), marks=pytest.mark.slow)], ids=["serial", "xdist"])
@@ -106,6 +96,31 @@ def test_file_of_a_real_cluster_still_reaches_it(suite: Suite, production: Kube3
     )
     suite.run("test_real.py").assert_outcomes(passed=1)
     assert len(production.requests("create")) == 2
+
+
+def test_project_that_only_has_us_installed_reaches_its_cluster(suite: Suite, production: Kube32) -> None:
+    suite.write(conftest=AT_IMPORT, test_it=AT_IMPORT + "def test_it(): app.write()")
+    suite.run().assert_outcomes(passed=1)
+    assert len(production.requests("create")) == 3
+
+
+@pytest.mark.slow
+def test_last_failed_test_in_the_directory_of_a_real_cluster_still_reaches_it(
+    suite: Suite, pytester: pytest.Pytester, production: Kube32
+) -> None:
+    failing = "import app\ndef test_it(): app.write(); assert False"
+    suite.write(test_simulated=TESTS, **{"real/test_real": failing})
+    options = [option for option in DISABLED_PLUGINS if "cacheprovider" not in option]
+    pytester.runpytest_subprocess(*options, "real").assert_outcomes(failed=1)
+    pytester.runpytest_subprocess(*options, "real", "--lf").assert_outcomes(failed=1)
+    assert len(production.requests("create")) == 2
+
+
+@pytest.mark.slow
+def test_node_id_in_the_file_of_a_real_cluster_still_reaches_it(suite: Suite, production: Kube32) -> None:
+    suite.write(test_simulated=TESTS, test_real="import app\ndef test_it(): app.write()")
+    suite.run("test_real.py::test_it").assert_outcomes(passed=1)
+    assert len(production.requests("create")) == 1
 
 
 SYSTEM_CALLS = """
