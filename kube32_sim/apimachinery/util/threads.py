@@ -2,12 +2,15 @@
 
 import re
 import threading
+from contextvars import ContextVar
 
 THREAD_NAME = "kube32-sim"
 WAIT_FUNCTION_ADVICE = (
     "A function that you pass to wait_for runs there, and may only read its argument; give each object its own "
     "wait_for, or make this call after the wait."
 )
+IS_PROBING_OLD_SERVER = ContextVar("is_probing_old_server", default=False)
+"""True while a starting cluster asks whether the simulator in its kubeconfig still runs, which isolation allows."""
 _TOOL_THREAD = re.compile(rf"({THREAD_NAME}|pytest_timeout)([_ ]|$)")
 
 

@@ -23,7 +23,7 @@ from threading import current_thread
 from typing import Any
 
 from kube32_sim.apimachinery.mock_defenses.unmocked import IS_WINDOWS
-from kube32_sim.apimachinery.util.threads import THREAD_NAME, WAIT_FUNCTION_ADVICE
+from kube32_sim.apimachinery.util.threads import IS_PROBING_OLD_SERVER, THREAD_NAME, WAIT_FUNCTION_ADVICE
 from kube32_sim.testing import patches
 from kube32_sim.testing.environment import build_proxy_exemption
 from kube32_sim.testing.isolation.backups import KubeconfigBackups
@@ -238,7 +238,7 @@ class Guard:
 
     def _check(self, host: Any = None, port: Any = None, *, reads_files: bool = True, **_: Any) -> None:
         """Raise an error if the address is that of a user's cluster, or if `check_own_port` does."""
-        if not isinstance(host, str | bytes) or not str(port).isdecimal():
+        if not isinstance(host, str | bytes) or not str(port).isdecimal() or IS_PROBING_OLD_SERVER.get():
             return
         host, port = os.fsdecode(host).lower().rstrip("."), int(port)
         if port in self.cluster_ports and self._clusters.has_bound(host, port):

@@ -6,6 +6,7 @@ import sys
 
 import pytest
 
+from kube32_sim import Cluster
 from kube32_sim.testing import Kube32
 from tests.support.plugin import DISABLED_PLUGINS, Suite
 
@@ -174,3 +175,23 @@ with Cluster(nodes=0) as cluster:
     assert pytester.run(sys.executable, "script.py").ret == 0
     assert len(production.requests("create")) == 1
     production.get("configmap/on-purpose")
+
+
+def test_cluster_replaces_the_kubeconfig_of_a_stopped_simulator_only(suite: Suite, production: Kube32) -> None:
+    with Cluster(nodes=0, kubeconfig=suite.home / ".kube/stopped"):
+        pass
+    tests = """
+import pytest
+from kube32_sim import Cluster, OptionError
+
+def test_stopped():
+    with Cluster(nodes=0, kubeconfig=".kube/stopped"):
+        pass
+
+def test_running():
+    with pytest.raises(OptionError, match="still running"), Cluster(nodes=0, kubeconfig=".kube/config"):
+        pass
+"""
+    suite.write(test_it=tests)
+    suite.run().assert_outcomes(passed=2)
+    assert production.requests() == []
