@@ -2,7 +2,8 @@
 
 This protects against mistakes, and is not a sandbox. `defaults` makes everything from which clients pick a cluster lead
 to the simulator. `user_clusters` decides which clusters are the user's, and `guard` keeps connections and subprocesses
-away from them. It never ends, because threads, exit handlers and shared fixtures outlive a test.
+away from them. `wrappers` do that for the kubectl and Helm that a subprocess starts. Isolation never ends, because
+threads, exit handlers and shared fixtures outlive a test.
 
 `plugin` begins it before anything is imported if there is `evidence` that the run uses the simulator. For that,
 `run_files` lists the test files, and `sources` reads them.

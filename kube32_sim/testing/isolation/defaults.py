@@ -23,18 +23,20 @@ from weakref import WeakKeyDictionary
 
 import pytest
 
-from kube32_sim.apimachinery.mock_defenses.unmocked import is_link, unmocked_os
+from kube32_sim.apimachinery.mock_defenses.unmocked import IS_WINDOWS, is_link, unmocked_os
 from kube32_sim.apimachinery.util.client_libraries import DEFAULT_LOCATION, PACKAGES, list_config_modules
 from kube32_sim.testing.environment import CLUSTER_SELECTORS, build_proxy_exemption, has_proxy
 from kube32_sim.testing.isolation.address import ProcessAddress
 from kube32_sim.testing.isolation.libraries import ClientSettings, ImportHook
 from kube32_sim.testing.isolation.user_clusters import split_kubeconfigs
+from kube32_sim.testing.isolation.wrappers import install_wrappers, replace_link
 
 if TYPE_CHECKING:
     from kube32_sim.client.kubeconfig import Access
 
 _VARIABLES = re.compile(f"{CLUSTER_SELECTORS.pattern}|KUBECONFIG|KUBECACHEDIR|KUBERC")
 _HOME_VARIABLES = ("HOME", "USERPROFILE") if sys.platform == "win32" else ("HOME",)
+_LINK = "current"  # leads to the target's kubeconfig, for the wrappers
 
 
 class Target(NamedTuple):
@@ -89,6 +91,7 @@ class Defaults:
         self._options = options
         self._address = address
         self._home_variables = _HOME_VARIABLES if has_private_home else ()
+        self._has_wrappers = False
         self._replaced_paths: set[str] = set()
         self._variables = self._read_variables()  # as this class last left them
         self._outdated = set(self._variables.items())  # the values that `repair` resets
@@ -130,6 +133,13 @@ class Defaults:
     def configure_later_imports(self) -> None:
         """Configure each library as it is imported, because a program may create its client in the next line."""
         sys.meta_path.insert(0, ImportHook("client.configuration", lambda _: self.configure_clients(keep_loaded=True)))
+
+    def wrap_programs(self, servers: Mapping[str, str]) -> None:
+        """Lead kubectl and Helm to the target, even if a script names a user's kubeconfig. See `install_wrappers`."""
+        if servers and not IS_WINDOWS:
+            self._has_wrappers = True
+            self._write_files()
+            install_wrappers(self._directory / "bin", servers, self._directory / _LINK)
 
     def redirect_in_cluster_config(self) -> None:
         from kube32_sim.testing.isolation.in_cluster import imitate_pod  # Most runs do not have that setting.
@@ -207,6 +217,8 @@ class Defaults:
         """Write the kubeconfig of the process's address and that of the private home, which a test may have changed."""
         if self.target.kubeconfig.parent == self._directory:
             self._replace_file(self.target.kubeconfig, self._address.kubeconfig_text.encode())
+        if self._has_wrappers:
+            replace_link(self._directory / _LINK, self.target.kubeconfig)
         if self._home_variables:
             with suppress(OSError):  # A test may have removed the cluster's file.
                 self._remove_home_links()

@@ -106,6 +106,7 @@ class Isolation:
             self.clusters.export_sources()
             self._defaults.enter(self.clusters.named_kubeconfigs)
             self._defaults.configure_later_imports()
+            self._defaults.wrap_programs(self.clusters.list_servers_by_file())
             if self._is_in_cluster:
                 self._defaults.redirect_in_cluster_config()
             self.guard.install()

@@ -120,6 +120,15 @@ class UserClusters:
                     return _describe_server(url, path)
         return None
 
+    def list_servers_by_file(self) -> dict[str, str]:
+        """Return each kubeconfig that lists a cluster of the user's, with one such address as the file spells it."""
+        servers = {}
+        for path in self._list_kubeconfigs():
+            for url in _read_urls(path):
+                if path not in servers and (address := parse_address(url)) and self.find_by_address(*address):
+                    servers[path] = re.sub("^.*://|[^/]*@|/.*", "", url)  # Leave only the host and the port.
+        return servers
+
     def _list_kubeconfigs(self) -> list[str]:
         self.note_variables(os.environ)
         paths = set(self.named_kubeconfigs)

@@ -270,6 +270,7 @@ def test_nothing_is_imported():
         "kube32_sim.testing.isolation.run_files",
         "kube32_sim.testing.isolation.sources",
         "kube32_sim.testing.isolation.user_clusters",
+        "kube32_sim.testing.isolation.wrappers",
         "kube32_sim.testing.options",
         "kube32_sim.testing.patch_repair",
         "kube32_sim.testing.patches",
