@@ -40,6 +40,7 @@ REMEDIES = (
 _PROXY_REQUEST = re.compile(rb"(?:CONNECT |[A-Z]+ (?=http://))([!-~]+) HTTP/")
 _SHELLS = ("sh", "bash", "dash", "zsh")
 _QUOTE = re.compile("['\"]")
+_SERVER_OPTION = re.compile(r"""\s(?:-s|--server|--kube-apiserver)[=\s]+['"]?(https?://[^\s'";|&)]+)""")
 _SHELL_SEPARATOR = re.compile(r"[\s;|&<>()]")
 
 
@@ -157,7 +158,7 @@ class Guard:
         return code << 8 if code >= 0 else -code  # A wait status has the exit code above the signal.
 
     def _check_program(self, args: Any, given: Mapping[Any, Any] | None, directory: str) -> dict[str, str] | None:
-        """Refuse a program that is told to use a user's kubeconfig. Return its variables if they must change."""
+        """Refuse a program that is told to use a user's cluster. Return its variables if they must change."""
         __tracebackhide__ = True
         self.has_seen_io = True
         if given is None:
@@ -183,6 +184,10 @@ class Guard:
         paths = [join(directory, path) for path in _list_paths(args, variables)]
         if cluster := self._clusters.find_in_files(kubeconfigs + paths):
             self._refuse(f"a subprocess was given the kubeconfig of {cluster}")
+        for address in _list_servers(args):
+            self._clusters.refresh()
+            if cluster := self._clusters.find_by_address(*address):
+                self._refuse(f"a subprocess was given the address of {cluster}")
         return variables if needs_own else None
 
     def _check_lookup(
@@ -264,6 +269,13 @@ def _wrap(original: Callable[..., Any], replacement: Callable[..., Any]) -> Call
         return replacement(original, *args, **named)
 
     return patched
+
+
+def _list_servers(args: Any) -> list[tuple[str, int]]:
+    """Return the addresses that `Popen`'s arguments select, as with `kubectl --server URL`."""
+    command = " ".join(map(os.fsdecode, [args] if isinstance(args, str | bytes | os.PathLike) else args))
+    command = re.sub(r"\bset-cluster\b[^;|&\n]*", "", command)  # This only writes the address to a file.
+    return [address for url in _SERVER_OPTION.findall(command) if (address := parse_address(url))]
 
 
 def _list_paths(args: Any, variables: Mapping[str, str]) -> set[str]:

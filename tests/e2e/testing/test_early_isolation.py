@@ -124,6 +124,35 @@ def test_node_id_in_the_file_of_a_real_cluster_still_reaches_it(suite: Suite, pr
     assert len(production.requests("create")) == 1
 
 
+SERVER_OPTIONS = """
+import os, subprocess, pytest
+
+@pytest.mark.parametrize("option", ["--server ", "--server=", "-s "])
+def test_users_address(kube32, option):
+    subprocess.run(f"kubectl create configmap a {option}{os.environ['REAL_URL']}".split())
+
+def test_users_address_in_a_shell_command(kube32):
+    subprocess.run(f"kubectl create configmap a --server '{os.environ['REAL_URL']}'; true", shell=True)
+
+def test_own_address(kube32):
+    subprocess.run(["kubectl", "create", "configmap", "a", "--server", kube32.url], check=True)
+
+def test_address_as_data(kube32):
+    subprocess.run(["kubectl", "create", "configmap", "a", f"--from-literal=url={os.environ['REAL_URL']}"], check=True)
+"""
+
+
+def test_subprocess_with_the_address_of_a_users_cluster_is_refused(
+    suite: Suite, production: Kube32, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("REAL_URL", production.url)
+    suite.write(test_it=SERVER_OPTIONS)
+    result = suite.run()
+    result.assert_outcomes(failed=4, passed=2)
+    result.stdout.fnmatch_lines([f"*a subprocess was given the address of {production.url}*"])
+    assert production.requests() == []
+
+
 SYSTEM_CALLS = """
 import os, pickle
 
