@@ -18,6 +18,7 @@ from kube32_sim.apimachinery.mock_defenses.unmocked import unmocked_os
 from kube32_sim.apimachinery.util.client_libraries import DEFAULT_LOCATION, list_config_modules
 
 _kubeconfigs: set[Path] = set()  # of the running clusters
+_followed_values: set[str] = set()  # of the variable, which have named such a file, even if its cluster has stopped
 _replaced: list[tuple[ModuleType, str, str]] = []  # each module, with its earlier location and the one that it got
 
 
@@ -54,6 +55,8 @@ def _update_libraries(value: str) -> None:
         if getattr(module, DEFAULT_LOCATION) == given:  # Otherwise, the program has chosen a location since.
             setattr(module, DEFAULT_LOCATION, earlier)
     if any(_is_same_file(named, own) for own in tuple(_kubeconfigs) for named in value.split(os.pathsep)):
+        _followed_values.add(value)
+    if value in _followed_values:
         for module in list_config_modules():
             _replaced.append((module, getattr(module, DEFAULT_LOCATION), value))
             setattr(module, DEFAULT_LOCATION, value)

@@ -224,3 +224,14 @@ def test_running():
     suite.write(test_it=tests)
     suite.run().assert_outcomes(passed=2)
     assert production.requests() == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("block", ["Cluster(nodes=0, kubeconfig='other')", "mock.patch.dict(os.environ)"])
+def test_variable_that_names_a_closed_cluster_never_leads_back_to_the_users(
+    suite: Suite, pytester: pytest.Pytester, production: Kube32, block: str
+) -> None:
+    suite.write(script=f"{OFFICIAL_CLIENT}\nfrom unittest import mock\ntest_it()\nwith {block}: pass\nwrite('late')")
+    result = pytester.run(sys.executable, "script.py")
+    result.stderr.fnmatch_lines(["*ConfigException: Invalid kube-config file*"])
+    assert production.requests("create") == []
