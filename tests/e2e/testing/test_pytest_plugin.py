@@ -287,6 +287,37 @@ def test_unused_plugin_does_not_import_the_simulator(suite: Suite) -> None:
     suite.run().assert_outcomes(passed=1)
 
 
+FIRST_CLUSTER = """
+import sys
+
+UNUSED = (
+    "grpc", "jwt", "kubernetes", "prometheus_client", "rich", "sqlite3", "time_machine",
+    "kube32_controllers.upstream",
+    "kube32_sim.cli",
+    "kube32_sim.features.preview.resource",
+    "kube32_sim.features.snapshot.importer",
+    "kube32_sim.features.why.resource",
+    "kube32_sim.kubelet.runtime.local.manager",
+    "kube32_sim.scheduler.kestrel.algorithm",
+    "kube32_sim.storage.etcd",
+    "kube32_sim.storage.sqlite.store",
+    "kube32_sim.testing.kind",
+    "kube32_sim.testing.report",
+    "kube32_sim.testing.shared_clock",
+)
+
+def test_it(kube32):
+    assert kube32.list("nodes")
+    assert [name for name in UNUSED if name in sys.modules] == []
+"""
+
+
+def test_first_cluster_does_not_import_what_it_does_not_use(suite: Suite, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")  # Other plugins import some of those libraries.
+    suite.write(test_it=FIRST_CLUSTER)
+    suite.run("-pkube32_sim.testing.plugin").assert_outcomes(passed=1)
+
+
 NOT_REWRITTEN = """
 import sys
 from kube32_sim import Cluster
