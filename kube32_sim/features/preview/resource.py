@@ -196,7 +196,7 @@ def _to_field_errors(error: PreviewError | ManifestError, request: _PreviewReque
     default_field = "spec" if request.profile == DEFAULT_PROFILE else "spec.profile"
     for line in str(error).split("\n"):
         if line.startswith(f"{_TEXT_FIELD}, "):
-            yield FieldError("FieldValueInvalid", _TEXT_FIELD, line.removeprefix(f"{_TEXT_FIELD}, "))
+            yield FieldError("FieldValueInvalid", _TEXT_FIELD, line.replace(f"{_TEXT_FIELD}, ", ""))
             continue
         location = _LOCATION_PATTERN.match(line)
         if location is None:
