@@ -14,6 +14,13 @@ export class ApiError extends Error {
     this.code = code;
     this.causes = causes;
   }
+
+  /** Explain why the user's action failed, and what to do about it. */
+  explain() {
+    if (this.code === 403) return `${this.message}. Sign in as a user who may, or ask your administrator for permission.`;
+    // The causes speak of the user's input, whereas the message speaks of the page's request.
+    return (this.code === 422 && this.causes.map((cause) => cause.message).join("\n")) || this.message;
+  }
 }
 
 export function createApiError(code, { message, details }) {

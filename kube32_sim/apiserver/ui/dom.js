@@ -25,7 +25,7 @@ export function set(element, name, value) {
 /** Reconcile an element's children with a list of keys, reusing existing elements. */
 export function sync(parent, keys, create, update) {
   const existing = (parent.childrenByKey ??= new Map());
-  const focused = document.activeElement;
+  let focused = document.activeElement;
   const desired = new Set(keys);
   for (const [key, element] of existing) {
     if (desired.has(key)) continue;
@@ -37,6 +37,7 @@ export function sync(parent, keys, create, update) {
     let element = existing.get(key);
     if (!element) existing.set(key, (element = create(key)));
     update?.(element, key);
+    if (element.contains(document.activeElement)) focused = document.activeElement; // The update may have passed it on.
     // Step over an element that has moved toward the end, instead of moving all the others in front of it.
     if (element === cursor || element === cursor?.nextElementSibling) cursor = element.nextElementSibling;
     else parent.insertBefore(element, cursor);

@@ -22,8 +22,6 @@ import { setUpTheme } from "./theme.js";
 import { Watch } from "./watch.js";
 import { createWorkloadList } from "./workloads.js";
 
-const WATCH_LOCK = "kube32-sim-watches";
-
 setUpTheme();
 ignoreStrayDoubleClicks();
 const api = new Api();
@@ -150,31 +148,33 @@ function tick() {
   for (const poller of server.status === "stale" ? [server] : freshness.pollers) poller.tick();
 }
 
-/** Browsers allow six connections per server for all their windows. So one window watches, and any others poll. */
-function acquireWatches(signal) {
-  const start = () => {
-    for (const watch of watches) {
-      watch.mayWatch = true;
-      watch.refresh();
-    }
-    return new Promise((resolve) => signal.addEventListener("abort", resolve));
-  };
-  for (const watch of watches) watch.mayWatch = false;
-  if (!navigator.locks) start(); // Web Locks need HTTPS or localhost.
-  else navigator.locks.request(WATCH_LOCK, { signal }, () => signal.aborted || start()).catch(() => {}); // hidden meanwhile
-}
+// Browsers allow six connections per server for all their windows. So the window that was shown last watches, and any
+// others poll. Unlike Web Locks, a channel also works on a page that comes from another machine over plain HTTP.
+const otherWindows = new BroadcastChannel("kube32-sim-watches");
+otherWindows.addEventListener("message", ({ data: isOtherWatching }) => {
+  if (document.hidden) return;
+  if (!isOtherWatching) otherWindows.postMessage(true);
+  setWatching(!isOtherWatching);
+});
 
-let visit = new AbortController();
+function setWatching(mayWatch) {
+  for (const watch of watches) {
+    watch.mayWatch = mayWatch;
+    watch.refresh();
+  }
+}
 
 /** A hidden page makes no requests, and trusts none of its data when it is shown again. */
 function followVisibility() {
-  visit.abort();
   freshness.paused = document.hidden;
   reset(freshness.pollers);
   freshness.draw();
-  if (document.hidden) return;
-  visit = new AbortController();
-  acquireWatches(visit.signal);
+  if (document.hidden) {
+    if (nodeWatch.mayWatch) otherWindows.postMessage(false);
+    return;
+  }
+  otherWindows.postMessage(true);
+  setWatching(true);
   for (const poller of [server, ...polled]) poller.refresh();
 }
 

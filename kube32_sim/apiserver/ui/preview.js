@@ -38,8 +38,7 @@ export class Preview {
       const summary = `${placed} of ${placements.length} ${placements.length === 1 ? "pod" : "pods"} can be scheduled.`;
       this.showResult(`${summary} Nothing was created.`, [...warnings, ...workloads, ...placements.map(placement)]);
     } catch (error) {
-      // The causes speak of the pasted text, whereas the message speaks of the page's request.
-      if (!signal.aborted) this.showError(error.causes?.map((cause) => cause.message).join("\n") || error.message);
+      if (!signal.aborted) this.showError(error.explain());
     }
   }
 

@@ -17,8 +17,7 @@ const FAULT_ACTIONS = [
 
 /** Show the failure of an action on top of the page, wherever the user has scrolled to. */
 export function showError(failure, error) {
-  const remedy = error.code === 403 ? ". Sign in as a user who may, or ask your administrator for permission." : "";
-  const text = `${failure}: ${error.message}${remedy}`;
+  const text = `${failure}: ${error.explain()}`;
   [...$("problems").children].find((other) => other.textContent === text)?.remove();
   const problem = h("p", {}, text);
   $("problems").append(problem);

@@ -131,7 +131,7 @@ def test_clock_reflects_advances_from_page_and_api(page: Browser, api: Http) -> 
 def test_invalid_duration_shows_error(page: Browser) -> None:
     page.type("#advance-by", "soon")
     page.press(Keys.ENTER)
-    wait_for_text(page, "#problems", "soon")
+    wait_for_text(page, "#problems", 'Could not advance the clock: Invalid value: "soon"')
 
 
 def test_filter_matches_names_labels_and_pods(page: Browser, api: Http) -> None:
@@ -221,4 +221,5 @@ def test_preview_shows_placements_and_yaml_errors(page: Browser) -> None:
     assert "Insufficient memory" in page.text("#placements [data-placed=false]")
     page.run("document.querySelector('#manifest').value = arguments[0]", MANIFESTS + "  nonsense: [\n")
     page.click("#preview-form button")
-    page.wait("/line \\d+/.test(document.querySelector('#preview-status').innerText)")
+    page.wait("document.querySelector('#preview-status.error')")
+    assert page.text("#preview-status") == "document 2: yaml: line 20: did not find expected node content"
