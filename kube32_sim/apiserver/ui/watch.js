@@ -38,17 +38,19 @@ export class Watch extends Poller {
     this.reset();
   }
 
-  async list(signal) {
+  async list(signal, limit = PAGE_SIZE) {
     const items = [];
     let metadata = {};
     try {
       do {
-        const query = { limit: PAGE_SIZE, simSummary: true, ...(metadata.continue && { continue: metadata.continue }) };
+        const query = { limit, simSummary: true, ...(metadata.continue && { continue: metadata.continue }) };
         const page = await this.api.request("GET", this.api.collectionPath(this.resource), { query, signal });
         items.push(...page.items);
         ({ metadata } = page);
       } while (metadata.continue);
     } catch (error) {
+      // During a skip, the history may expire between two pages. Like client-go's pager, ask for all objects at once.
+      if (error.code === 410 && metadata.continue) return this.list(signal, 0);
       if (isDenied(error)) this.handlers.list(null);
       throw error;
     }

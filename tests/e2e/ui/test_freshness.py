@@ -139,6 +139,19 @@ def test_watch_that_has_gone_silent_is_replaced(browser: Browser, fake: FakeApi)
     wait_for_text(browser, "#boards", "unannounced")
 
 
+def test_list_whose_second_page_has_expired_is_loaded_whole(browser: Browser, fake: FakeApi) -> None:
+    open_page(browser, fake.url)
+    browser.run("""const realFetch = window.fetch;
+        window.fetch = async (url, options) => {
+            if (`${url}`.includes("continue=")) return Response.json({ message: "too old" }, { status: 410 });
+            if (`${url}`.includes("/nodes?limit=500")) return Response.json({ items: [], metadata: { continue: "x" } });
+            return realFetch(url, options);
+        };""")
+    fake.objects["nodes"] = [watched_node("whole")]
+    fake.end("nodes")
+    wait_for_text(browser, "#boards", "whole")
+
+
 def test_tab_that_is_opened_hidden_makes_no_requests(browser: Browser, fake: FakeApi) -> None:
     with hidden(browser):
         browser.get(f"{fake.url}/ui/")
