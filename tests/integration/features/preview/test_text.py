@@ -35,7 +35,11 @@ def test_text_is_read_like_a_file(api: Http, text: str) -> None:
     ("text", "message"),
     [
         ("kind: Pod\nx: [\n\n", "document 1: yaml: line 2: did not find expected node content"),
-        (f"{POD}---\na: 1\n\tb: 2\n", "document 2: yaml: line 7: found a tab character that violates indentation"),
+        (
+            f"{POD}---\na: 1\n\tb: 2\n",
+            "document 2: yaml: line 7: found a tab character that violates indentation; "
+            "indent this line with spaces instead of tabs",
+        ),
         ('{"a": 1,\n', "document 1: line 1: invalid JSON: Expecting property name enclosed in double quotes"),
         (f"{POD}---\n{POD}", "document 2 (Pod a): duplicate of the object in document 1"),
         ("hello", "document 1: must be an object, not a string"),
