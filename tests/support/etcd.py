@@ -53,6 +53,14 @@ class Etcd:
                 member._spawn(peers)
         until(self._is_healthy, "etcd is healthy")
 
+    def restore(self, backup: Path) -> None:
+        """Create the data directory from the file of `etcdctl snapshot save`."""
+        peer = f"http://127.0.0.1:{self._peer}"
+        run_etcdctl(
+            *("snapshot", "restore", str(backup), "--name", str(self.port), "--data-dir", str(self.directory / "data")),
+            *("--initial-cluster", f"{self.port}={peer}", "--initial-advertise-peer-urls", peer),
+        )
+
     def _spawn(self, peers: str) -> None:
         client = f"http{'s' * bool(self._tls)}://127.0.0.1:{self.port}"
         peer = f"http://127.0.0.1:{self._peer}"
@@ -103,6 +111,11 @@ class Etcd:
     def pid(self) -> int:
         assert self._process is not None
         return self._process.pid
+
+
+def run_etcdctl(*arguments: str) -> bytes:
+    command = [Path(ETCD.path()).with_name("etcdctl"), *arguments]
+    return subprocess.run(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, check=True).stdout
 
 
 @contextmanager
