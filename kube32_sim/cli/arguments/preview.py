@@ -53,6 +53,8 @@ def add_parser(commands: Commands) -> None:
             "Count how many more pods fit if any one node fails": "-f app.yaml --how-many --survive node",
             "Check whether a node can be drained": "--drain worker-3",
             "Count the nodes to add": "-f app.yaml --nodes-needed",
+            "Count the nodes to add so that the workers of any zone may fail": "--nodes-needed --survive zone "
+            "--workers-only",
             "Run Kestrel operations on an empty cluster": "--operations replay.json",
         },
     )
@@ -161,7 +163,12 @@ def add_analysis_options(parser: argparse.ArgumentParser) -> None:
         choices=("node", "zone"),
         metavar="DOMAIN",
         help="Check whether all pods still fit after the loss of any one DOMAIN: node or zone. With --how-many, "
-        "count how many more pods fit in that case.",
+        "count how many more pods fit in that case. With --nodes-needed, count the nodes to add for it.",
+    )
+    group.add_argument(
+        "--workers-only",
+        action="store_true",
+        help="With --survive, fail no control-plane node. Otherwise, the answer is no if one failure takes them all.",
     )
     group.add_argument(
         "--drain",

@@ -63,6 +63,8 @@ def list_questions(parsed: argparse.Namespace) -> list[str]:
 
 def check_options(parsed: argparse.Namespace) -> None:
     questions = list_questions(parsed)
+    if parsed.workers_only and not parsed.survive:
+        raise OptionError("--workers-only requires --survive")
     if questions:
         _check_question_options(parsed, questions)
     elif parsed.operations:
@@ -89,6 +91,8 @@ def _check_question_options(parsed: argparse.Namespace, questions: list[str]) ->
         raise OptionError(f"{first} cannot be used with --operations")
     if others and first == "--explain":
         raise OptionError(f"{others[0]} cannot be used with --explain, which analyzes a single pod")
+    if first == "--nodes-needed" and parsed.survive:
+        others.remove("--survive")
     if others and first in ("--drain", "--nodes-needed"):
         raise OptionError(f"{others[0]} cannot be used with {first}: ask one question at a time")
     if parsed.count and not parsed.how_many:

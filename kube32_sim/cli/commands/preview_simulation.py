@@ -24,7 +24,10 @@ from kube32_sim.cli.commands.preview_manifests import (
 from kube32_sim.cli.progress import show_progress_bar
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.cluster.preview import PreviewControlPlane
+from kube32_sim.features.preview.accounting.control_plane_hosts import ControlPlaneHosts
+from kube32_sim.features.preview.cluster_copy.change_log import without_node
 from kube32_sim.features.preview.cluster_copy.opening import open_copy
+from kube32_sim.features.preview.cluster_copy.pod_roles import is_waiting_for_room
 from kube32_sim.features.preview.cluster_copy.running import MAX_PODS, ClusterCopy
 from kube32_sim.features.preview.output import capacity
 from kube32_sim.features.preview.output.explanation import render as render_explanation
@@ -39,7 +42,7 @@ from kube32_sim.features.preview.questions.explain.explanation import (
     explain_placement,
 )
 from kube32_sim.features.preview.questions.how_many.analysis import CapacityAnalysis
-from kube32_sim.features.preview.questions.nodes_needed import count_needed_nodes
+from kube32_sim.features.preview.questions.nodes_needed import count_needed_nodes, count_nodes_to_survive
 from kube32_sim.features.preview.questions.survive import analyze_failures
 from kube32_sim.features.preview.results import CandidatePod, Placement, Prediction, PreviewError
 from kube32_sim.features.preview.source.state import ClusterState
@@ -124,11 +127,19 @@ async def _answer(
     return await _check_survival(parsed, cluster, prediction)
 
 
+def _list_spared_nodes(parsed: argparse.Namespace, cluster: ClusterCopy) -> frozenset[str]:
+    return ControlPlaneHosts(cluster).names if parsed.workers_only else frozenset()
+
+
 async def _count_nodes(parsed: argparse.Namespace, cluster: ClusterCopy, manifests: Sequence[Manifest]) -> Answer:
     with show_progress_bar(_EXPECTED_TRIALS, "trials") as progress:
-        needed = await count_needed_nodes(cluster, manifests, progress)
+        if parsed.survive:
+            spared = _list_spared_nodes(parsed, cluster)
+            needed = await count_nodes_to_survive(cluster, manifests, parsed.survive, progress, spared=spared)
+        else:
+            needed = await count_needed_nodes(cluster, manifests, progress)
     text, document = capacity.render_nodes_needed(parsed.profile, needed)
-    return Answer(text, document, "no" if needed.unplaced else "number", needed.warnings, needed.failures)
+    return Answer(text, document, "number" if needed.is_enough else "no", needed.warnings, needed.failures)
 
 
 async def _check_drain(parsed: argparse.Namespace, cluster: ClusterCopy, prediction: Prediction) -> Answer:
@@ -143,7 +154,7 @@ async def _check_drain(parsed: argparse.Namespace, cluster: ClusterCopy, predict
 async def _check_survival(parsed: argparse.Namespace, cluster: ClusterCopy, prediction: Prediction) -> Answer:
     failing = prediction.list_failing_pods()
     with show_progress_bar(len(cluster.state.nodes), "nodes") as progress:
-        analysis = await analyze_failures(cluster, parsed.survive, progress)
+        analysis = await analyze_failures(cluster, parsed.survive, progress, spared=_list_spared_nodes(parsed, cluster))
     analysis = replace(analysis, unplaced=tuple(failing))
     problems = replace(prediction, placements=(), unstarted=0).list_problems()
     cluster.warnings.add(Kind.ALREADY_PENDING, sorted(set(cluster.scheduler.cache.waiting).difference(failing)))
@@ -159,7 +170,9 @@ async def _count_pods(parsed: argparse.Namespace, cluster: ClusterCopy, manifest
         cluster.on_pod_created = progress
         estimate, planner = await analysis.estimate(mix=bool(parsed.count))
         if parsed.survive:
-            survival = await analysis.estimate_survival(planner, parsed.survive)
+            survival = await analysis.estimate_survival(
+                planner, parsed.survive, spared=_list_spared_nodes(parsed, cluster)
+            )
     cluster.warnings.extend(planner.scheduler.warnings)
     text, document = capacity.render(parsed.profile, estimate, survival, wide=parsed.output == "wide")
     is_no = estimate.rounds == 0 or (survival is not None and not survival.rounds and not survival.unbounded)
@@ -206,23 +219,29 @@ def _find_placement(text: str, placements: Sequence[Placement], default_namespac
     raise PreviewError(f"--explain: no pod {text} in the manifests (new pods: {format_names(names) or 'none'})")
 
 
+def _needs_place(pod: JsonObject) -> bool:
+    return is_waiting_for_room(pod) or not (pod["spec"].get("nodeName") or is_finished(pod))
+
+
 def _find_pending_pod(text: str, cluster: ClusterCopy, default_namespace: str) -> Placement:
     """Find a Pending pod of the cluster, and return what has become of it in the copy."""
     key = "/".join(_parse_pod_name(text, default_namespace))
     pods = {get_namespaced_name(pod): pod for pod in cluster.state.pods}
     pod = pods.get(key)
     if pod is None:
-        pending = [name for name, other in pods.items() if not other["spec"].get("nodeName") and not is_finished(other)]
+        pending = [name for name, other in pods.items() if _needs_place(other)]
         raise PreviewError(
             f"--explain: no pod {key} in the cluster "
             f"(Pending pods: {format_names(pending) or 'none'}); to explain a pod from a manifest, add -f FILE"
         )
     if is_finished(pod):
         raise PreviewError(f"--explain: pod {key} has finished, so it will not be scheduled")
-    if node := pod["spec"].get("nodeName"):
-        raise PreviewError(f"--explain: pod {key} is already bound to node {node}")
-    candidate = CandidatePod(pod, source=f"pod {key}")
+    if not _needs_place(pod):
+        raise PreviewError(f"--explain: pod {key} is already bound to node {pod['spec']['nodeName']}")
+    candidate = CandidatePod(without_node(pod), source=f"pod {key}")
     stored = cluster.store.get(PODS, key)
     if stored is None:
         return Placement(candidate, "", None, "a controller would delete the pod")
-    return replace(PlacementReporter(cluster, {}).describe_existing(stored), pod=candidate)
+    placement = replace(PlacementReporter(cluster, {}).describe_existing(stored), pod=candidate)
+    node = pod["spec"].get("nodeName")
+    return replace(placement, message=f"the pod is bound to node {node}") if node else placement

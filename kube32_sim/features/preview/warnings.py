@@ -50,6 +50,11 @@ class Kind(Enum):
         "the control plane",
         "the control plane ({components}) would stop, so that no pod is replaced, on losing {objects}",
     )
+    CONTROL_PLANE_NODES_LOST = Definition(
+        Severity.REASON,
+        "the only control plane",
+        "losing {objects} leaves no control-plane node, so nothing would move the pods (see --workers-only)",
+    )
     POD_NOT_RUNNING = Definition(
         Severity.REASON, "pods that would not run", "a pod of {objects} would not run: {reason}"
     )
@@ -87,12 +92,6 @@ class Kind(Enum):
 
     SERVER = Definition(Severity.SERVER, "the manifests", "{objects}: {text}")
 
-    CONTROL_PLANE_ASSUMED = Definition(
-        Severity.HARM,
-        "the only control plane",
-        "losing {objects} leaves no control-plane node, so nothing would move the pods; the preview assumes that "
-        "the control plane keeps running",
-    )
     SERVICE_DOWN = Definition(Severity.HARM, "Services that go down", "no ready pod would remain for {objects}")
     SERVICE_PORT_DOWN = Definition(
         Severity.HARM,

@@ -341,7 +341,7 @@ def test_former_preemptor_is_not_held_back_after_its_board_has_failed(open_clust
     cluster.apply([board_memory.build_pod(name, "60") for name in "abc"])
     start(cluster, board_memory.build_pod("urgent", "150", 100))
     assert get_places(cluster) == {"a": "esp32-1", "b": "esp32-1", "c": "esp32-2", "urgent": "esp32-0"}
-    assert run_cli("preview", "--server", cluster.url, "--survive", "node").exit_code == 0
+    assert run_cli("preview", "--server", cluster.url, "--survive", "node", "--workers-only").exit_code == 0
     fail_node_of(cluster, "urgent")
     assert get_places(cluster)["urgent"] == "esp32-2"
 

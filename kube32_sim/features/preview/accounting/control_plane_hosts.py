@@ -18,7 +18,11 @@ _ROLE_LABELS = frozenset({CONTROL_PLANE_LABEL, "node-role.kubernetes.io/master"}
 
 
 class ControlPlaneHosts:
-    """The nodes of the control plane's static pods, and the nodes that have its role. A managed cluster has neither."""
+    """The nodes of the control plane's static pods, and the nodes that have its role. A managed cluster has neither.
+
+    Attributes:
+        names: All of those nodes.
+    """
 
     def __init__(self, cluster: ClusterCopy) -> None:
         self._nodes: dict[str, set[str]] = defaultdict(set)
@@ -32,6 +36,7 @@ class ControlPlaneHosts:
                     self._healthy_nodes[component].add(node)
         labeled = {node.name for node in cluster.store.list(NODES) if not _ROLE_LABELS.isdisjoint(node.labels)}
         self._labeled_nodes = labeled - cluster.loaded.down_nodes or labeled
+        self.names = frozenset(labeled.union(*self._nodes.values()))
 
     def list_stopped_components(self, failed_nodes: Collection[str] = ()) -> list[str]:
         """Return the components that do not work without these nodes. etcd needs a majority, and the others one pod."""
@@ -50,3 +55,6 @@ class ControlPlaneHosts:
     def loses_all_nodes(self, failed_nodes: Collection[str]) -> bool:
         """Return whether every working node with the role fails. On boards and in k3s, no pod shows the components."""
         return bool(self._labeled_nodes) and self._labeled_nodes.issubset(failed_nodes)
+
+    def would_stop(self, failed_nodes: Collection[str]) -> bool:
+        return self.loses_all_nodes(failed_nodes) or bool(self.list_lost_components(failed_nodes))

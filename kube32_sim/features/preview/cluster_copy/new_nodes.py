@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
 
@@ -33,6 +33,7 @@ from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS
 from kube32_sim.features.preview.warnings import Kind
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL
 from kube32_sim.scheduler.kubernetes.algorithm import KubernetesAlgorithm
+from kube32_sim.storage.objects import StoredObject
 
 _STORAGE_CAPACITIES = SCHEDULING_KINDS["CSIStorageCapacity"]
 # Kestrel counts a board's charges only if it is simulated, so a new node must keep `RUNS_AS`.
@@ -64,6 +65,10 @@ class NodeTemplate:
         return get_name(self.node)
 
     @property
+    def zone(self) -> str | None:
+        return get_labels(self.node).get(ZONE_LABEL) or None
+
+    @property
     def size(self) -> tuple[int, ...]:
         """A key that sorts small nodes first, and control planes, which are rarely what a user adds, last."""
         allocatable = self.node["status"].get("allocatable") or {}
@@ -71,11 +76,11 @@ class NodeTemplate:
         return CONTROL_PLANE_LABEL in get_labels(self.node), *amounts, len(allocatable), len(self.slices)
 
 
-def list_node_templates(cluster: ClusterCopy) -> list[NodeTemplate]:
-    """Return one template for each kind of node that the pending pods could tell apart, smallest first."""
+def list_node_templates(cluster: ClusterCopy, movable: Iterable[StoredObject] = ()) -> list[NodeTemplate]:
+    """Return one template for each kind of node that pending or `movable` pods could tell apart, smallest first."""
     store = cluster.store
     pending = (store.get(PODS, key) for key in cluster.scheduler.cache.waiting)
-    selecting = (*pending, *store.list(DAEMONSETS), *store.list(VOLUMES), *store.list(STORAGE_CLASSES))
+    selecting = (*pending, *movable, *store.list(DAEMONSETS), *store.list(VOLUMES), *store.list(STORAGE_CLASSES))
     affinities = [pod["spec"]["affinity"] for pod in cluster.state.pods if "affinity" in pod["spec"]]
     config = cluster.state.scheduler_config
     # Nodes that differ only in labels that nothing selects are of the same kind. To find the labels that may be
@@ -141,7 +146,10 @@ def _rename_labels(labels: Mapping[str, str], old: str, new: str) -> dict[str, s
 
 
 class ArrivalOrder(Enum):
-    """Which pods get to a new node first. In a cluster, the DaemonSet controller races with the scheduler."""
+    """Which pods get to a new node first. In a cluster, the DaemonSet controller races with the scheduler.
+
+    With `PENDING_FIRST`, kube-scheduler also sees the nodes become Ready one by one, and fills the first ones.
+    """
 
     DAEMONS_FIRST = auto()
     PENDING_FIRST = auto()
@@ -149,11 +157,19 @@ class ArrivalOrder(Enum):
 
 def list_arrival_orders(cluster: ClusterCopy) -> list[ArrivalOrder]:
     """Return the orders that can have different results if nodes are added now."""
+    packs_first_node = (
+        cluster.profile.scheduler == KubernetesAlgorithm.name and len(cluster.scheduler.cache.waiting) > 1
+    )
+    return list(ArrivalOrder) if packs_first_node or has_daemon_race(cluster) else [ArrivalOrder.DAEMONS_FIRST]
+
+
+def has_daemon_race(cluster: ClusterCopy) -> bool:
+    """Return whether pending pods could get to a new node before its DaemonSet pods."""
     pending = filter(None, (cluster.store.get(PODS, key) for key in cluster.scheduler.cache.waiting))
-    has_rivals = cluster.store.count(DAEMONSETS) and not all(is_tied_to_node(pod.get_object()) for pod in pending)
+    has_rivals = cluster.store.count(DAEMONSETS) > 0 and not all(is_tied_to_node(pod.get_object()) for pod in pending)
     # Kubernetes' controller binds its pods before a node is Ready, if it does not leave that to the scheduler.
     is_decided = cluster.is_upstream and cluster.binds_daemon_pods
-    return list(ArrivalOrder) if has_rivals and not is_decided else [ArrivalOrder.DAEMONS_FIRST]
+    return has_rivals and not is_decided
 
 
 async def add_nodes(

@@ -64,6 +64,8 @@ QUIET_PERIOD = 20.0
 RETRY_PERIOD = 65.0
 # A pod gets this long to become ready or to stop. It is the default progress deadline of a Deployment.
 STARTUP_PERIOD = 600.0
+# A Job replaces a failed or deleted pod within this time.
+MAX_JOB_BACKOFF = 600.0
 
 # A trial that restarts a pod keeps these parts of its status, because a controller writes them and not the kubelet.
 _CLAIM_STATUS_FIELDS = ("resourceClaimStatuses", "extendedResourceClaimStatus")

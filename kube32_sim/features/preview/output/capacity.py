@@ -16,7 +16,7 @@ from kube32_sim.features.preview.output.placements import NONE, Row
 from kube32_sim.features.preview.questions.drain import DrainResult
 from kube32_sim.features.preview.questions.how_many.capacity import MAX_PODS, CapacityEstimate, ResourceUsage
 from kube32_sim.features.preview.questions.nodes_needed import NodesNeeded
-from kube32_sim.features.preview.questions.survive import DomainFailure, FailureAnalysis
+from kube32_sim.features.preview.questions.survive import NODE, DomainFailure, FailureAnalysis
 from kube32_sim.features.why.amounts import format_quantity
 
 
@@ -59,31 +59,63 @@ def render_drain(profile: str, drain: DrainResult) -> tuple[str, JsonObject]:
 def render_nodes_needed(profile: str, result: NodesNeeded) -> tuple[str, JsonObject]:
     """Render the result of `--nodes-needed` like `render`."""
     total = sum(addition.count for addition in result.additions)
-    status = {
-        "fits": not result.unplaced,
+    needed = {
+        "fits": result.is_enough,
         "total": total,
         "nodes": [
-            {"like": addition.like, "count": addition.count, "daemonSetPods": addition.daemon_pods}
-            for addition in result.additions
+            {"like": item.like, "count": item.count, "daemonSetPods": item.daemon_pods}
+            | ({"zone": item.zone} if result.survival else {})
+            for item in result.additions
         ],
         "unplaced": list(result.unplaced),
     }
-    sentences = []
+    if result.pods_to_move:
+        needed["move"] = list(result.pods_to_move)
+    status: JsonObject = {"nodesNeeded": needed}
+    if result.survival:
+        status["survival"] = _serialize_analysis(result.survival, None)
+    lines = [escape_unprintable(" ".join(_describe_needed_nodes(result, total)))]
+    if total:
+        rows: list[Row] = [("LIKE NODE", *(["ZONE"] if result.survival else []), "ADD", "DAEMONSET PODS")]
+        for item in result.additions:
+            zone = [item.zone or NONE] if result.survival else []
+            rows.append((item.like, *zone, str(item.count), str(item.daemon_pods)))
+        lines += ["", *format_table(rows)]
+    if result.pods_to_move:
+        # The user must delete every one of these pods, so the list is not abbreviated.
+        lines += [
+            "",
+            f"{'Then delete' if total else 'Delete'} these pods, which wait for room on their boards and never move "
+            "by themselves. Create those without a controller again.",
+            *(f"  {escape_unprintable(key)}" for key in result.pods_to_move),
+        ]
+    return _render_status(profile, status, lines)
+
+
+def _describe_needed_nodes(result: NodesNeeded, total: int) -> Iterator[str]:
+    survival = result.survival
+    more_nodes = pluralize(total, "more node")
+    if survival and survival.loses_control_plane:
+        yield "No number of nodes helps."
+        yield from _format_control_plane_loss(survival)
+        return
     if result.unhelped:
-        sentences.append(
-            f"More nodes like the existing ones would not help these pods: {format_names(result.unhelped)}."
-        )
+        yield f"More nodes like the existing ones would not help these pods: {format_names(result.unhelped)}."
     if others := [key for key in result.unplaced if key not in result.unhelped]:
-        sentences.append(f"These pods would not run, for the reasons below: {format_names(others)}.")
-    if total:
-        sentences.append(f"All {'other ' if sentences else ''}pods fit with {pluralize(total, 'more node')}.")
-    if total > 1 and result.must_arrive_together and not result.unplaced:
-        sentences.append("Add them at the same time, so that pending pods leave room for DaemonSet pods on each.")
-    lines = [escape_unprintable(" ".join(sentences) or "All pods fit: no more nodes are needed.")]
-    if total:
-        rows = [(addition.like, str(addition.count), str(addition.daemon_pods)) for addition in result.additions]
-        lines += ["", *format_table([("LIKE NODE", "ADD", "DAEMONSET PODS"), *rows])]
-    return _render_status(profile, {"nodesNeeded": status}, lines)
+        yield f"These pods would not run, for the reasons below: {format_names(others)}."
+    if result.unplaced:
+        if total and not survival:
+            yield f"All other pods fit with {more_nodes}."
+        return
+    if survival and survival.worst and not survival.is_survivable:
+        yield f"No number of nodes like the existing ones lets the cluster survive {_describe_loss(survival)}."
+        prefix = f"Even with {more_nodes}, the worst case is" if total else "The worst case is"
+        yield f"{prefix} {_describe_failure(survival.worst, survival)}."
+        return
+    outcome = f"The cluster survives {_describe_loss(survival)}" if survival else "All pods fit"
+    yield f"{outcome} with {more_nodes}." if total else f"{outcome}: no more nodes are needed."
+    if total > 1 and result.must_arrive_together:
+        yield "Add them at the same time, so that pending pods leave room for DaemonSet pods on each."
 
 
 def _render_status(profile: str, status: JsonObject, lines: Sequence[str]) -> tuple[str, JsonObject]:
@@ -210,16 +242,36 @@ def _format_failure_summary(analysis: FailureAnalysis, capacity: CapacityEstimat
     elif capacity is not None and analysis.rounds is not None:
         added = f" with {pluralize(analysis.rounds * sum(capacity.per_round), 'pod')} added"
     if analysis.is_survivable:
-        yield f"The cluster survives the loss of any {analysis.domain_type}{added}: all pods fit on the other nodes."
+        yield f"The cluster survives {_describe_loss(analysis)}{added}: all pods fit on the other nodes."
     else:
-        failed = sum(bool(failure.stranded) for failure in analysis.failures)
+        yield from _format_control_plane_loss(analysis)
+        others = [failure for failure in analysis.failures if not failure.control_plane]
+        failed = sum(bool(failure.stranded) for failure in others)
+        kind = f"other {analysis.domain_type}" if analysis.loses_control_plane else analysis.domain_type
         caveat = ", even without new pods" if capacity is not None else ""
-        yield f"{failed} of {len(analysis.failures)} {analysis.domain_type} failures would leave pods pending{caveat}."
-    if analysis.worst is not None:
-        yield _format_worst_case(analysis.worst, analysis)
+        yield f"{failed} of {len(others)} {kind} failures would leave pods pending{caveat}."
+    if analysis.worst is not None and not analysis.worst.control_plane:
+        needs_more_pods = analysis.is_survivable and bool(analysis.worst.stranded)
+        prefix = "With more pods, the worst case is" if needs_more_pods else "The worst case is"
+        yield f"{prefix} {_describe_failure(analysis.worst, analysis)}."
 
 
-def _format_worst_case(failure: DomainFailure, analysis: FailureAnalysis) -> str:
+def _describe_loss(analysis: FailureAnalysis) -> str:
+    if not analysis.is_workers_only:
+        return f"the loss of any {analysis.domain_type}"
+    return "the loss of any worker node" if analysis.domain_type == NODE else "the loss of the workers of any zone"
+
+
+def _format_control_plane_loss(analysis: FailureAnalysis) -> Iterator[str]:
+    if fatal := [failure for failure in analysis.failures if failure.control_plane]:
+        domains = format_noun_and_names(analysis.domain_type, [failure.domain for failure in fatal])
+        hosts = format_names([node for failure in fatal for node in failure.control_plane])
+        need = "it" if analysis.domain_type == NODE and len(fatal) == 1 else hosts
+        yield f"The cluster does not survive the loss of {domains}, because the control plane needs {need}."
+        yield "To fail only the other nodes, add --workers-only."
+
+
+def _describe_failure(failure: DomainFailure, analysis: FailureAnalysis) -> str:
     pods = pluralize(failure.moved, "pod")
     if own := [key for key in failure.stranded if key not in failure.preempted]:
         outcome = f"{len(own)} of its {pods} would have no node ({format_names(own)})"
@@ -227,9 +279,7 @@ def _format_worst_case(failure: DomainFailure, analysis: FailureAnalysis) -> str
         outcome = f"{pods} would move"
     if victims := failure.preempted:
         outcome += f", and {pluralize(len(victims), 'preempted pod')} would have no node ({format_names(victims)})"
-    needs_more_pods = analysis.is_survivable and bool(failure.stranded)
-    prefix = "With more pods, the worst case is" if needs_more_pods else "The worst case is"
-    return f"{prefix} {analysis.domain_type} {failure.domain}: {outcome}."
+    return f"{analysis.domain_type} {failure.domain}: {outcome}"
 
 
 def build_document(profile: str, capacity: CapacityEstimate | None, analysis: FailureAnalysis | None) -> JsonObject:
@@ -303,4 +353,5 @@ def _serialize_failure(failure: DomainFailure) -> JsonObject:
         "nodes": list(failure.nodes),
         "moved": failure.moved,
         "stranded": list(failure.stranded),
+        **({"controlPlane": list(failure.control_plane)} if failure.control_plane else {}),
     }

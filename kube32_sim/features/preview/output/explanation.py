@@ -99,6 +99,8 @@ def _serialize_change(change: ProposedChange) -> JsonObject:
     if change.field:
         obj["field"] = change.field
     obj |= {"from": change.before, "to": change.after, "nodes": list(change.nodes), "text": change.text}
+    if change.moved_pod:
+        obj["move"] = change.moved_pod
     if change.victims:
         obj["victims"] = list(change.victims)
     if change.still_pending:

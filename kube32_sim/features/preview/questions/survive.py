@@ -40,6 +40,7 @@ class DomainFailure:
         moved: The number of the domain's pods that need a new node.
         stranded: The pods that are left without a node, as `namespace/name`.
         preempted: The stranded pods that ran outside of the domain until they were preempted.
+        control_plane: The domain's control-plane nodes, if the control plane stops without them.
     """
 
     domain: str
@@ -47,6 +48,7 @@ class DomainFailure:
     moved: int
     stranded: tuple[str, ...]
     preempted: tuple[str, ...] = ()
+    control_plane: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,12 +57,13 @@ class FailureAnalysis:
 
     Attributes:
         domain_type: `node` or `zone`.
-        worst: The failure that strands the most pods, with ties broken by the number of moved pods. If failures limit
-            `rounds`, this is the worst failure with one additional round placed.
+        worst: The failure that stops the control plane, or else strands the most pods, or else moves the most. If
+            failures limit `rounds`, this is the worst failure with one additional round placed.
         rounds: The most rounds of new pods that survive every failure. None if even zero rounds do not, or if capacity
             was not estimated.
         unbounded: No limit on the number of rounds was found.
         unplaced: Requested pods that do not fit even without a failure.
+        is_workers_only: The cluster has control-plane nodes, and they were spared.
     """
 
     domain_type: str
@@ -69,43 +72,55 @@ class FailureAnalysis:
     rounds: int | None = None
     unbounded: bool = False
     unplaced: tuple[str, ...] = ()
+    is_workers_only: bool = False
+
+    @property
+    def loses_control_plane(self) -> bool:
+        return any(failure.control_plane for failure in self.failures)
 
     @property
     def is_survivable(self) -> bool:
-        return not self.unplaced and not any(failure.stranded for failure in self.failures)
+        strands_pods = any(failure.stranded for failure in self.failures)
+        return not (self.unplaced or strands_pods or self.loses_control_plane)
 
 
-def find_failure_domains(state: ClusterState, domain_type: str, warnings: Warnings) -> dict[str, tuple[str, ...]]:
-    """Return the node names by failure domain, and warn about nodes without a zone.
+def find_failure_domains(
+    state: ClusterState, domain_type: str, warnings: Warnings, *, spared: Collection[str] = ()
+) -> dict[str, tuple[str, ...]]:
+    """Return the node names by failure domain, without the `spared` ones, and warn about nodes without a zone.
 
     Raises:
         PreviewError: Zones were requested, but no node has a zone label.
     """
     zones = {get_name(node): get_labels(node).get(ZONE_LABEL) for node in state.nodes}
     if domain_type == NODE:
-        return {name: (name,) for name in sorted(zones)}
+        return {name: (name,) for name in sorted(zones) if name not in spared}
     by_zone: dict[str, list[str]] = {}
     for name, zone in zones.items():
-        if zone:
+        if zone and name not in spared:
             by_zone.setdefault(zone, []).append(name)
-    if not by_zone:
+    if not any(zones.values()):
         raise PreviewError(f"--survive zone: no node has the label {ZONE_LABEL}")
-    warnings.add(Kind.NODE_WITHOUT_ZONE, (name for name, zone in zones.items() if not zone))
+    warnings.add(Kind.NODE_WITHOUT_ZONE, (name for name, zone in zones.items() if not zone and name not in spared))
     return {zone: tuple(nodes) for zone, nodes in sorted(by_zone.items())}
 
 
 def find_worst_failure(failures: Sequence[DomainFailure]) -> DomainFailure | None:
-    return min(failures, key=lambda failure: (-len(failure.stranded), -failure.moved, failure.domain), default=None)
+    return min(
+        failures,
+        key=lambda failure: (not failure.control_plane, -len(failure.stranded), -failure.moved, failure.domain),
+        default=None,
+    )
 
 
 async def analyze_failures(
-    cluster: ClusterCopy, domain_type: str, progress: Callable[[int], object] = int
+    cluster: ClusterCopy, domain_type: str, progress: Callable[[int], object] = int, *, spared: Collection[str] = ()
 ) -> FailureAnalysis:
-    """Fail each node or zone in turn.
+    """Fail each node or zone in turn, except for the `spared` nodes.
 
     `progress` is called with the number of nodes after each failure.
     """
-    domains = find_failure_domains(cluster.capture_state(), domain_type, cluster.warnings)
+    domains = find_failure_domains(cluster.capture_state(), domain_type, cluster.warnings, spared=spared)
     cluster.start_experiment()
     check = DisplacementCheck(cluster)
     control_plane = ControlPlaneHosts(cluster)
@@ -113,29 +128,39 @@ async def analyze_failures(
     failures: list[DomainFailure] = []
     for domain, nodes in domains.items():
         pods = list_movable_pods(cluster, nodes)
-        stranded = []
-        lost_components = control_plane.list_lost_components(nodes)
-        if lost_components:
-            cluster.warnings.add(Kind.CONTROL_PLANE_LOST, domain, components=", ".join(lost_components))
-            stranded = list(map(get_namespaced_name, pods))
-        elif pods or cluster.backends.list_confined_to(nodes):
-            async with cluster.trial(frozenset(nodes), keep_warnings=True):
-                _note_attached_volumes(cluster, pods)
-                await _wait_for_recovery(cluster, nodes, pods)
-                stranded = await check.find_stranded_pods(pods, nodes)
-        _note_broken_budgets(cluster, pods, domain)
-        if not lost_components:
+        keys = tuple(map(get_namespaced_name, pods))
+        if control_plane.would_stop(nodes):
+            if components := control_plane.list_lost_components(nodes):
+                cluster.warnings.add(Kind.CONTROL_PLANE_LOST, domain, components=", ".join(components))
+            else:
+                cluster.warnings.add(Kind.CONTROL_PLANE_NODES_LOST, domain)
+            hosts = tuple(sorted(control_plane.names.intersection(nodes)))
+            failures.append(DomainFailure(domain, nodes, len(pods), stranded=keys, control_plane=hosts))
+        else:
+            stranded = await _fail_nodes(cluster, check, nodes, pods)
             lost = (group[0] for group in static_pods if all(pod["spec"]["nodeName"] in nodes for pod in group))
             cluster.warnings.add(Kind.STATIC_POD_LOST, map(get_namespaced_name, lost))
-            if control_plane.loses_all_nodes(nodes):
-                cluster.warnings.add(Kind.CONTROL_PLANE_ASSUMED, domain)
-        for pod in pods if cluster.is_upstream else ():
-            if get_controller_of(pod) is None and get_namespaced_name(pod) in stranded:
-                cluster.warnings.add(Kind.POD_NOT_RECREATED, get_namespaced_name(pod))
-        preempted = sorted(set(stranded).difference(map(get_namespaced_name, pods)))
-        failures.append(DomainFailure(domain, nodes, len(pods), tuple(stranded), tuple(preempted)))
+            preempted = tuple(sorted(set(stranded).difference(keys)))
+            failures.append(DomainFailure(domain, nodes, len(pods), stranded=tuple(stranded), preempted=preempted))
+        _note_broken_budgets(cluster, pods, domain)
         progress(len(nodes))
-    return FailureAnalysis(domain_type, tuple(failures), find_worst_failure(failures))
+    return FailureAnalysis(domain_type, tuple(failures), find_worst_failure(failures), is_workers_only=bool(spared))
+
+
+async def _fail_nodes(
+    cluster: ClusterCopy, check: DisplacementCheck, nodes: Collection[str], pods: Sequence[JsonObject]
+) -> list[str]:
+    """Fail the `nodes` of these `pods` in a trial, and return the keys of the pods that do not run again."""
+    if not pods and not cluster.backends.list_confined_to(nodes):
+        return []
+    async with cluster.trial(frozenset(nodes), keep_warnings=True):
+        _note_attached_volumes(cluster, pods)
+        await _wait_for_recovery(cluster, nodes, pods)
+        stranded = await check.find_stranded_pods(pods, nodes)
+    if cluster.is_upstream:
+        bare = (get_namespaced_name(pod) for pod in pods if get_controller_of(pod) is None)
+        cluster.warnings.add(Kind.POD_NOT_RECREATED, (key for key in bare if key in stranded))
+    return stranded
 
 
 def _group_static_pods(state: ClusterState) -> list[list[JsonObject]]:

@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
+from typing import NamedTuple
 
 from kube32_sim.apimachinery.leniency import UNKNOWN_SUFFIX_MSG
 from kube32_sim.apimachinery.meta import get_name, get_revision
@@ -151,22 +152,33 @@ def check_pod_limits(nodes: Iterable[JsonObject], cache: SchedulerCache, warning
                 warnings.add(Kind.POD_LIMIT_EXCEEDED, name, limit=limit, profile=cache.model.policy.name)
 
 
+class _EvictionRank(NamedTuple):
+    """What a pod's object shows of its turn as a victim. Kestrel evicts the lowest priority, and then the newest."""
+
+    node: str
+    priority: int | None
+    binding_second: str
+
+
+def _get_eviction_rank(pod: JsonObject) -> _EvictionRank:
+    binding_second, _revision, _name = get_binding_sort_key(pod)
+    return _EvictionRank(pod["spec"]["nodeName"], pod["spec"].get("priority"), binding_second)
+
+
 def check_victim_order(state: ClusterState, placements: Iterable[Placement], warnings: Warnings) -> None:
-    """Warn about the pods that may be newer than a victim. Only the running scheduler knows which it bound first."""
+    """Warn about the pods that the real scheduler may evict instead of a victim, because they have the same rank.
+
+    Of two pods that were bound in the same second, only the running scheduler knows which is the newer.
+    """
     victims = {victim.pod for placement in placements for victim in placement.victims}
     if not victims:
         return
-    ranks = {
-        format_namespaced_name(pod): (
-            pod["spec"]["nodeName"],
-            pod["spec"].get("priority"),
-            get_binding_sort_key(pod)[0],
-        )
-        for pod in state.pods
-        if _is_bound(pod) and get_revision(pod)  # A pod without a revision is not from a running cluster.
-    }
-    tied = set(map(ranks.get, victims))
-    warnings.add(Kind.VICTIM_ORDER, (name for name, rank in ranks.items() if rank in tied and name not in victims))
+    # A pod without a revision is not from a running cluster.
+    pods = (pod for pod in state.pods if _is_bound(pod) and get_revision(pod))
+    ranks = {format_namespaced_name(pod): _get_eviction_rank(pod) for pod in pods}
+    victim_ranks = {rank for name, rank in ranks.items() if name in victims}
+    tied = [name for name, rank in ranks.items() if rank in victim_ranks and name not in victims]
+    warnings.add(Kind.VICTIM_ORDER, tied)
 
 
 def _translate_candidate(pod: CandidatePod, translation: PodTranslation) -> TranslatedPod:

@@ -207,7 +207,7 @@ def test_namespace_keeps_its_pods_in_its_pool(tmp_path, run_cli, annotation):
     assert f"the annotation {annotation} of namespace team" in result.stderr
 
 
-@pytest.mark.parametrize("question", [[], ["--nodes-needed"], ["--how-many"], ["--survive", "node"]])
+@pytest.mark.parametrize("question", [[], ["--nodes-needed"], ["--how-many"], ["--survive", "node", "--workers-only"]])
 def test_preview_of_boards_starts_with_the_servers_warnings(run_cli, question):
     result = run_cli(
         "preview", "-f", find_case("preview-drops-board-warnings"), "--nodes", "2", "--profile", "kube32", *question

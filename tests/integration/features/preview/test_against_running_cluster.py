@@ -227,7 +227,7 @@ def test_nodes_needed_counts_a_preempted_pod_that_moves_to_the_new_node(preview)
 def test_survive_counts_a_preempted_pod_that_moves(preview):
     manifests = [pod("web", 120), daemon_set("agent", 120, priorityClassName="urgent", nodeSelector=FIRST_BOARD)]
     with run_cluster({"profile": "kestrel", "nodes": "esp32=3"}, URGENT_CLASS) as cluster:
-        result = preview(cluster, manifests, "--survive", "node")
+        result = preview(cluster, manifests, "--survive", "node", "--workers-only")
         apply(cluster, *manifests)
         assert "Preempted" in [event["reason"] for event in cluster.events("pod/web")]
         for name in map(get_name, cluster.list("nodes")):

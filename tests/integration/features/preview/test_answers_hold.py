@@ -2,8 +2,15 @@
 
 import pytest
 
-from tests.integration.features.preview.acting.questions import QUESTIONS, Answer, ask, check_random_question
+from tests.integration.features.preview.acting.questions import (
+    QUESTIONS,
+    Answer,
+    ask,
+    check_nodes_needed,
+    check_random_question,
+)
 from tests.integration.features.preview.acting.scenarios import (
+    HOSTNAME,
     SETUPS,
     Scenario,
     build_node,
@@ -76,6 +83,18 @@ def test_nodes_needed_names_the_race_between_pending_pods_and_a_daemon_set():
     answer = ask_about(Scenario(KUBERNETES, [MACHINE], existing, []), "--nodes-needed")
     assert not answer.is_yes
     assert "pending pods race with DaemonSet pods" in answer.stderr
+
+
+def test_nodes_needed_allows_for_pending_pods_that_fill_the_first_new_node():
+    term = {"topologyKey": HOSTNAME, "labelSelector": {"matchLabels": {"app": "spread"}}}
+    affinity = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
+    existing = [
+        build_workload("Pod", "full", "14400Mi"),
+        build_workload("Deployment", "web", "4800Mi", 2),
+        build_workload("Pod", "large", "9600Mi"),
+        build_workload("Deployment", "spread", "1600Mi", 3, affinity=affinity),
+    ]
+    assert check_nodes_needed(Scenario(KUBERNETES, [MACHINE], existing, [])) == "yes"
 
 
 def test_bare_pod_does_not_survive_under_kestrel_with_the_controllers_of_kubernetes():

@@ -117,14 +117,16 @@ SAME_SENSOR = {"kube32.io/i2c-device": "bus=0,addr=0x77"}
         (app(2, "4Ki", limits={"memory": "40Ki"}), "InsufficientMemory"),
     ],
 )
-def test_nodes_needed_reports_existing_pods_that_wait_on_their_board(run_cli, workload, reason):
+def test_nodes_needed_moves_existing_pods_that_wait_on_their_board(run_cli, workload, reason):
     with Cluster(clock="virtual", firmware="0.1", nodes="cardputer=1") as cluster:
         cluster.apply(workload)
         cluster.advance(5)
-        result = run_cli("preview", "--server", cluster.url, "--nodes-needed")
-    assert result.exit_code == 1
-    assert "These pods would not run" in result.stdout
-    assert reason in result.stdout + result.stderr
+        (waiting,) = cluster.list("pods", fields="status.phase=Pending")
+        result = run_cli("preview", "--server", cluster.url, "--nodes-needed", "-o", "json")
+    assert reason in str(waiting["status"])
+    assert result.exit_code == 0
+    assert status_of(result)["nodesNeeded"]["total"] == 1
+    assert status_of(result)["nodesNeeded"]["move"] == [f"default/{waiting['metadata']['name']}"]
 
 
 def test_nodes_needed_adds_a_board_for_a_pod_that_would_wait_for_a_bus(preview_app):
@@ -139,7 +141,8 @@ def test_a_firmware_without_quotes_is_explained():
 
 @pytest.mark.parametrize(("replicas", "exit_code"), [(2, 0), (3, 1)])
 def test_survive_counts_overhead(preview_app, replicas, exit_code):
-    result = preview_app([app(replicas, "10Ki")], "--nodes", "cardputer=2", "--firmware", "0.1", "--survive", "node")
+    question = ("--survive", "node", "--workers-only")
+    result = preview_app([app(replicas, "10Ki")], "--nodes", "cardputer=2", "--firmware", "0.1", *question)
     assert result.exit_code == exit_code
 
 

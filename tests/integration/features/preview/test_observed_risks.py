@@ -2,7 +2,6 @@
 
 import pytest
 
-from kube32_sim import Cluster
 from tests.integration.features.preview.exports import (
     DRIVER,
     LAST_WEEK,
@@ -125,24 +124,18 @@ def test_rollout_repeats_the_refusal_in_the_status_of_its_deployment(passing_pre
 
 
 @pytest.mark.parametrize("other", [machine("b"), updated(unready_machine("b"), "metadata", labels=CONTROL_PLANE)])
-def test_only_working_control_plane_node_is_named(passing_preview, other):
-    err = passing_preview([machine("a", CONTROL_PLANE), other, machine("c")], [], *SURVIVE)
-    assert "Warning: losing a leaves no control-plane node" in err
+def test_loss_of_the_only_working_control_plane_node_is_not_survived(failing_preview, other):
+    err = failing_preview([machine("a", CONTROL_PLANE), other, machine("c")], [], *SURVIVE)
+    assert "losing a leaves no control-plane node" in err
 
 
-def test_control_plane_with_the_old_role_label_is_named(passing_preview):
-    err = passing_preview([machine("a", {"node-role.kubernetes.io/master": ""}), machine("b")], [], *SURVIVE)
-    assert "Warning: losing a leaves no control-plane node" in err
+def test_loss_of_a_control_plane_with_the_old_role_label_is_not_survived(failing_preview):
+    err = failing_preview([machine("a", {"node-role.kubernetes.io/master": ""}), machine("b")], [], *SURVIVE)
+    assert "losing a leaves no control-plane node" in err
 
 
 def test_one_of_two_control_plane_nodes_may_fail(passing_preview):
     assert "Warning" not in passing_preview([machine("a", CONTROL_PLANE), machine("b", CONTROL_PLANE)], [], *SURVIVE)
-
-
-def test_control_plane_of_simulated_boards_is_named(run_cli):
-    with Cluster(clock="virtual") as cluster:
-        result = run_cli("preview", "--server", cluster.url, *SURVIVE)
-    assert "Warning: losing esp32-node-01 leaves no control-plane node" in result.stderr
 
 
 @pytest.mark.parametrize(("nodes", "is_named"), [("a", True), ("ab", False)])

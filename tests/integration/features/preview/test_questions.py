@@ -57,7 +57,7 @@ def test_running_pod_survives_on_kube32_because_it_is_moved(run_cli, app):
     with Cluster(nodes=2, clock="virtual") as cluster:
         cluster.apply(app)
         cluster.advance(10)
-        result = run_cli("preview", "--server", cluster.url, "--survive", "node", "-o", "json")
+        result = run_cli("preview", "--server", cluster.url, "--survive", "node", "--workers-only", "-o", "json")
         (before,) = cluster.list("pods", fields="status.phase=Running")
         cluster.fault(before["spec"]["nodeName"])
         cluster.advance(400)

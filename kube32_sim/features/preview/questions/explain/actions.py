@@ -20,9 +20,10 @@ from kube32_sim.client import PRIORITY_CLASSES
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.cluster_copy.change_log import find_workload, list_workload_pods
 from kube32_sim.features.preview.cluster_copy.new_nodes import ArrivalOrder, add_nodes
-from kube32_sim.features.preview.cluster_copy.pod_roles import honors_deletion_cost
-from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
+from kube32_sim.features.preview.cluster_copy.pod_roles import honors_deletion_cost, is_waiting_for_room
+from kube32_sim.features.preview.cluster_copy.running import MAX_JOB_BACKOFF, ClusterCopy
 from kube32_sim.features.preview.cluster_copy.stand_ins import build_twin
+from kube32_sim.features.preview.cluster_copy.waiting_pods import move_pods
 from kube32_sim.features.preview.questions.apply.manifests import Applier
 from kube32_sim.features.preview.questions.explain.pod_changes import ProposedChange
 from kube32_sim.features.preview.results import Workload
@@ -31,7 +32,6 @@ from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS, WORKLOAD_
 from kube32_sim.storage.objects import StoredObject
 
 _PRIORITY_CLASS = "suggested"
-_MAX_JOB_BACKOFF = 600.0  # seconds until a Job replaces a failed or deleted pod
 
 
 class InapplicableChangeError(Exception):
@@ -91,6 +91,7 @@ async def make_changes(
         else:
             await _replace_pod(cluster, pod, changes)
     await cluster.settle()
+    await move_pods(cluster, (change.moved_pod for change in changes if change.moved_pod))
     return manifests
 
 
@@ -124,7 +125,7 @@ async def _update_workload(
     # The other controllers do not replace a pending pod when its template changes.
     if workload.kind not in ("Deployment", "DaemonSet"):
         for pod in list_workload_pods(cluster.store, owner):
-            if not pod.get_field_value("spec.nodeName"):
+            if not pod.get_field_value("spec.nodeName") or is_waiting_for_room(pod.get_object()):
                 await cluster.client.delete(POD_RESOURCE, pod.namespace, pod.name)
 
 
@@ -172,7 +173,7 @@ async def _delete_for_good(cluster: ClusterCopy, victim: JsonObject) -> None:
         await cluster.client.delete(POD_RESOURCE, namespace, get_name(victim))
         if workload.kind == "Job":
             # The room stays free only until the Job's backoff ends, which can outlast the usual wait.
-            await cluster.settle(_MAX_JOB_BACKOFF, until=lambda: bool(cluster.experiment.log.created))
+            await cluster.settle(MAX_JOB_BACKOFF, until=lambda: bool(cluster.experiment.log.created))
         return
     # Do only what the suggestion tells the user to do, so that the controller chooses the pod to delete.
     if honors_deletion_cost(victim):

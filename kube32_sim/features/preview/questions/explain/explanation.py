@@ -20,6 +20,7 @@ from kube32_sim.features.preview.accounting.audit import Audit
 from kube32_sim.features.preview.accounting.census import take_census
 from kube32_sim.features.preview.cluster_copy.opening import reopen_copy
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
+from kube32_sim.features.preview.cluster_copy.waiting_pods import needs_moving
 from kube32_sim.features.preview.questions.explain.actions import apply_changes
 from kube32_sim.features.preview.questions.explain.node_changes import (
     propose_node_additions,
@@ -31,9 +32,12 @@ from kube32_sim.features.preview.questions.explain.pod_changes import (
     ProposedChange,
     compute_request_headroom,
     list_container_requests,
+    list_reduction_steps,
+    propose_move,
     propose_pod_changes,
     propose_reductions,
     propose_relaxations,
+    with_move,
 )
 from kube32_sim.features.preview.questions.explain.trials import SuggestionTrials
 from kube32_sim.features.preview.results import Placement, Prediction
@@ -118,7 +122,9 @@ async def explain_placement(
         trials = SuggestionTrials(
             cluster, pod, cluster=copy, manifests=manifests, prediction=prediction or Prediction(())
         )
-        search = _ChangeSearch(cluster, state, scheduler, pod, trials)
+        # A pod of the manifests need not move, because it is created only after the change.
+        board = placement.node if not manifests and needs_moving(stored.get_object()) else None
+        search = _ChangeSearch(cluster, state, scheduler, pod, trials, board=board)
         changes = sorted(await search.find_single_changes(), key=lambda change: change.sort_key)
         pair = () if changes else await search.find_pair()
     if trials.has_lost_race and not any(change.new_node for change in changes):
@@ -142,7 +148,10 @@ def iter_headroom(scheduler: DryRunScheduler, pod: JsonObject, node: str) -> Ite
 
 
 class _ChangeSearch:
-    """The search for changes that let `pod` run. `state` and `scheduler` hold the copy without that pod."""
+    """The search for changes that let `pod` run. `state` and `scheduler` hold the copy without that pod.
+
+    `board` is the node on which the pod waits for room, if it stays there until the user deletes it.
+    """
 
     def __init__(
         self,
@@ -151,17 +160,22 @@ class _ChangeSearch:
         scheduler: DryRunScheduler,
         pod: JsonObject,
         trials: SuggestionTrials,
+        *,
+        board: str | None,
     ) -> None:
         self._cluster = cluster
         self._state = state
         self._scheduler = scheduler
         self._pod = pod
         self._trials = trials
+        self._board = board
 
     async def find_single_changes(self) -> list[ProposedChange]:
         """Return every change to the pod that works, and a few of each kind of change to the cluster."""
         scheduler = self._scheduler
         pod = self._pod
+        if self._board and (moved := await self._confirm(propose_move(pod))):
+            return list(moved)  # Another board has room already, so any other change would only seem to help.
         found: list[ProposedChange] = []
         fixes = list(propose_node_fixes(self._state, scheduler, pod))
         for limit, changes in (
@@ -177,7 +191,27 @@ class _ChangeSearch:
                     break
         for change in propose_pod_changes(scheduler, pod):
             found += await self._try(change)
+        # The scheduler alone finds only the request with which one more replica fits beside unchanged ones.
+        for resource, steps in list_reduction_steps(scheduler, pod).items() if self._trials.missing > 1 else ():
+            reductions = [change for change in found if change.field.endswith(f".requests[{resource}]")]
+            if all(change.still_pending for change in reductions) and (best := await self._find_full_reduction(steps)):
+                found = [best, *(change for change in found if change not in reductions)]
         return found
+
+    async def _find_full_reduction(self, steps: Sequence[ProposedChange]) -> ProposedChange | None:
+        """Bisect for the last of the `steps` with which all replicas run. If the first fails, try no other."""
+        best = None
+        works = -1
+        fails = len(steps)
+        while fails - works > 1:
+            index = (works + fails) // 2 if best else 0
+            confirmed = await self._confirm(steps[index])
+            if confirmed and not confirmed[0].still_pending:
+                best = confirmed[0]
+                works = index
+            else:
+                fails = index
+        return best
 
     async def find_pair(self) -> tuple[ProposedChange, ...]:
         """Return the least disruptive of the first `_MAX_ATTEMPTS` pairs of changes that works, or an empty tuple."""
@@ -191,6 +225,16 @@ class _ChangeSearch:
         return ()
 
     async def _try(self, *changes: ProposedChange) -> tuple[ProposedChange, ...]:
+        """Like `_confirm`, but add the deletion of a pod that waits on a board. A changed pod is replaced anyway."""
+        if not self._board or any(change.edit for change in changes):
+            return await self._confirm(*changes)
+        *others, last = changes
+        frees_board = last.deleted_pod is not None and last.deleted_pod["spec"]["nodeName"] == self._board
+        if frees_board and (confirmed := await self._confirm(*changes)):
+            return confirmed
+        return await self._confirm(*others, with_move(last, self._pod))
+
+    async def _confirm(self, *changes: ProposedChange) -> tuple[ProposedChange, ...]:
         """Return the changes with the resulting nodes and victims, or an empty tuple if they do not help."""
         result = await self._trials.run(changes)
         if result is None:

@@ -13,6 +13,7 @@ from kube32_sim.apis.core.taints import NOT_READY, UNREACHABLE
 from kube32_sim.features.preview.cluster_copy.new_nodes import NodeTemplate, list_node_templates
 from kube32_sim.features.preview.cluster_copy.pod_roles import honors_deletion_cost, is_tied_to_node
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
+from kube32_sim.features.preview.cluster_copy.waiting_pods import list_waiting_pods
 from kube32_sim.features.preview.questions.explain.pod_changes import ProposedChange, propose_pod_changes
 from kube32_sim.features.preview.scheduling.boards import find_node_type
 from kube32_sim.features.preview.scheduling.dry_run import BoundPod, DryRunScheduler
@@ -156,7 +157,7 @@ def propose_node_additions(
     Machines like the existing ones come before the built-in types. Boards are added by type, in each zone.
     """
     taken = scheduler.table.nodes
-    for template in list_node_templates(cluster):
+    for template in list_node_templates(cluster, list_waiting_pods(cluster)):
         if not reports_free_resources(template.node) and _has_room(scheduler, pod, template.node):
             kind = get_node_type_name(template.node)
             text = " ".join(filter(None, ("add one", kind, "node like", template.name)))

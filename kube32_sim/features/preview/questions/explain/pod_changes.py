@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
+from math import ceil
 from typing import Any
 
 from kube32_sim.apimachinery import quantity
+from kube32_sim.apimachinery.meta import get_controller_of, get_name, get_namespaced_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod import REQUIRED
 from kube32_sim.apis.core.pod.requests import get_container_requests_or_limits
@@ -23,6 +25,7 @@ from kube32_sim.scheduler.kestrel.translation.resources import NANOS_PER_UNIT
 from kube32_sim.scheduler.kestrel.translation.unsupported import find_pinned_node
 
 CHANGE_KINDS = (
+    "move",
     "request",
     "selector",
     "affinity",
@@ -41,6 +44,8 @@ _SEARCH_LIMIT = 2**50
 _MEBIBYTE = 2**20
 # A suggestion keeps at least this fraction of a request, because an application would hardly run with less.
 _MIN_REMAINING_FRACTION = 0.1
+# The number of amounts among which trials search for a request that suits all replicas.
+_REDUCTION_STEPS = 64
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,6 +60,7 @@ class ProposedChange:
         edit: Returns a changed copy of the pod or of its template, which lacks what admission adds. None if the pod
             stays as it is.
         fixed_node, deleted_pod, new_node: The change to the cluster, if any.
+        moved_pod: `namespace/name` of the pod, if it waits on its board and must be deleted after the change.
         reduction: The fraction of a request that is removed, from 0 to 1.
         nodes: The nodes on which the pod then fits.
         victims: `namespace/name` of the pods that would be preempted after the change.
@@ -72,6 +78,7 @@ class ProposedChange:
     fixed_node: JsonObject | None = None
     deleted_pod: JsonObject | None = None
     new_node: NodeTemplate | None = None
+    moved_pod: str | None = None
     nodes: tuple[str, ...] = ()
     victims: tuple[str, ...] = ()
     helped: int = 0
@@ -97,6 +104,19 @@ def propose_pod_changes(scheduler: DryRunScheduler, pod: JsonObject) -> Iterator
             yield change
     if scheduler.policy.preemption:
         yield from _propose_priority(scheduler, pod)
+
+
+def propose_move(pod: JsonObject) -> ProposedChange:
+    """Return the deletion that lets a pod leave the board on which it waits."""
+    target = f"pod/{format_namespaced_name(pod)}"
+    action = "so that it is replaced" if get_controller_of(pod) else "and create it again"
+    text = f"delete pod {format_namespaced_name(pod)} {action}"
+    return ProposedChange("move", target, "", get_name(pod), None, text, moved_pod=get_namespaced_name(pod))
+
+
+def with_move(change: ProposedChange, pod: JsonObject) -> ProposedChange:
+    move = propose_move(pod)
+    return replace(change, text=f"{change.text}, then {move.text}", moved_pod=move.moved_pod)
 
 
 @dataclass(frozen=True, slots=True)
@@ -197,6 +217,21 @@ def propose_reductions(scheduler: DryRunScheduler, pod: JsonObject, only: str = 
         if request.resource not in best or change.reduction < best[request.resource].reduction:
             best[request.resource] = change
     yield from best.values()
+
+
+def list_reduction_steps(scheduler: DryRunScheduler, pod: JsonObject) -> dict[str, list[ProposedChange]]:
+    """Return, by resource, reductions of its largest request to round amounts, the lowest amount first."""
+    requests = list_container_requests(pod, defaults=scheduler.policy.defaults)
+    largest = {request.resource: request for request in sorted(requests, key=lambda request: request.amount)}
+    steps = {}
+    for resource, request in largest.items():
+        unit = 1
+        if resource in BYTE_RESOURCES:
+            unit = _MEBIBYTE if request.amount >= 16 * _MEBIBYTE else 1024
+        step = unit * ceil(request.amount / unit / _REDUCTION_STEPS)
+        lowest = step * ceil(request.amount * _MIN_REMAINING_FRACTION / step)
+        steps[resource] = [_build_reduction(pod, request, amount) for amount in range(lowest, request.amount, step)]
+    return steps
 
 
 def _find_largest_fitting_amount(scheduler: DryRunScheduler, request: ContainerRequest, pod: JsonObject) -> int | None:

@@ -49,6 +49,7 @@ class SuggestionTrials:
         prediction: The result of applying the `manifests` without a change.
 
     Attributes:
+        missing: The number of the workload's pods that do not run without a change.
         has_lost_race: A new node would have helped, if its DaemonSet pods were sure to get there first.
     """
 
@@ -65,7 +66,7 @@ class SuggestionTrials:
         self._pod = pod
         self._manifests = manifests
         self._workload = find_workload(explained.store, pod)
-        self._missing = self._count_missing_pods(explained)
+        self.missing = self._count_missing_pods(explained)
         self._failing = Counter(item.pod.workload for item in prediction.placements if not item.would_run)
         self._problems = _list_other_problems(prediction)
         self._outages = set(explained.experiment.outages)
@@ -111,11 +112,11 @@ class SuggestionTrials:
         if any(change.deleted_pod and self._exists(change.deleted_pod) for change in changes):
             return None
         still_pending = self._count_missing_pods(cluster)
-        node = self._find_node()
-        if node is None or still_pending >= self._missing:
+        node = self._find_node(changes)
+        if node is None or still_pending >= self.missing:
             return None
         names = dict.fromkeys(victim.pod for victim in victims if victim.pod != get_namespaced_name(self._pod))
-        return TrialResult(node, tuple(names), helped=self._missing - still_pending, still_pending=still_pending)
+        return TrialResult(node, tuple(names), helped=self.missing - still_pending, still_pending=still_pending)
 
     def _has_done_harm(
         self, changes: Sequence[ProposedChange], placements: Iterable[Placement], *, allowed: Counter[Workload]
@@ -156,11 +157,13 @@ class SuggestionTrials:
         waiting = sum(is_active(pod) and not _runs(pod) for pod in replicas)
         return max(desired - sum(map(_runs, replicas)), waiting)
 
-    def _find_node(self) -> str | None:
-        """Return the node that runs the pod, or else the newest replica if replicas are interchangeable."""
+    def _find_node(self, changes: Sequence[ProposedChange]) -> str | None:
+        """Return the node that runs the pod. Of interchangeable replicas, prefer one on a node that was changed."""
         running = list(filter(_runs, self._list_replicas(self._cluster)))
         same = [pod for pod in running if get_namespaced_name(pod) == get_namespaced_name(self._pod)]
-        pods = same if same or self._workload.kind == "StatefulSet" else running
+        targets = {change.target for change in changes}
+        on_target = [pod for pod in running if f"node/{pod['spec']['nodeName']}" in targets]
+        pods = same if self._workload.kind == "StatefulSet" else on_target or same or running
         return max(pods, key=get_revision)["spec"]["nodeName"] if pods else None
 
 

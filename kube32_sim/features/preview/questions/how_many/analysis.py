@@ -5,7 +5,7 @@ The simulation finds the limits that the search cannot see, such as quotas, volu
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from copy import deepcopy
 from dataclasses import replace
 
@@ -269,9 +269,11 @@ class CapacityAnalysis:
             )
         return works, reason
 
-    async def estimate_survival(self, planner: CapacityPlanner, domain_type: str) -> FailureAnalysis:
+    async def estimate_survival(
+        self, planner: CapacityPlanner, domain_type: str, *, spared: Collection[str] = ()
+    ) -> FailureAnalysis:
         """Return how many of the planner's rounds leave room for the failure of any node or zone."""
-        found = estimate_resilient_capacity(planner, domain_type, self._progress)
+        found = estimate_resilient_capacity(planner, domain_type, self._progress, spared=spared)
         upper = min(found.rounds or 0, max(1, MAX_CONFIRMED // sum(planner.per_round)))
         if upper < (found.rounds or 0):
             names = (item.name for item in self._templates)
@@ -283,7 +285,8 @@ class CapacityAnalysis:
             async with self._cluster.trial():
                 await self._create([rounds * count for count in planner.per_round])
                 warnings[rounds] = self._cluster.experiment.warnings = Warnings()
-                return replace(await analyze_failures(self._cluster, domain_type, self._progress), rounds=rounds)
+                analysis = await analyze_failures(self._cluster, domain_type, self._progress, spared=spared)
+                return replace(analysis, rounds=rounds)
 
         failing = await simulate(upper)
         if failing.is_survivable:
@@ -293,7 +296,8 @@ class CapacityAnalysis:
         surviving = None
         low = -1
         while upper - low > 1:
-            middle = (low + upper) // 2
+            # Fewer pods do not save the control plane, so there is nothing to search for.
+            middle = 0 if failing.loses_control_plane else (low + upper) // 2
             analysis = await simulate(middle)
             if analysis.is_survivable:
                 low = middle

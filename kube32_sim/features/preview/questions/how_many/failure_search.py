@@ -10,7 +10,7 @@ largest number of pods instead of bisecting.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node
@@ -29,14 +29,14 @@ from kube32_sim.scheduler.kestrel.translation.unsupported import find_pinned_nod
 
 
 def estimate_resilient_capacity(
-    planner: CapacityPlanner, domain_type: str, progress: Callable[[int], object] = int
+    planner: CapacityPlanner, domain_type: str, progress: Callable[[int], object] = int, *, spared: Collection[str] = ()
 ) -> FailureAnalysis:
     """Return an analysis of how many new pods the cluster can hold and still survive any single failure.
 
     `domain_type` selects node or zone failures. Call `planner.fill` first. Its rounds of pods are then removed
     until the pods of any failed domain can be rescheduled, so the planner is of no further use.
     """
-    domains = find_failure_domains(planner.state, domain_type, planner.scheduler.warnings)
+    domains = find_failure_domains(planner.state, domain_type, planner.scheduler.warnings, spared=spared)
     analyzer = NodeFailureAnalyzer(
         planner.scheduler, domains, [bound_pod for bound_pods in planner.rounds for bound_pod in bound_pods]
     )

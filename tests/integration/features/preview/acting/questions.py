@@ -6,10 +6,11 @@ import io
 import json
 import random
 from collections import Counter
-from collections.abc import Callable, Sequence
-from contextlib import redirect_stderr, redirect_stdout
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, redirect_stderr, redirect_stdout
 from copy import deepcopy
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Literal, NamedTuple
@@ -18,6 +19,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.cli import main
 from kube32_sim.testing import Kube32
 from tests.integration.features.preview.acting.scenarios import (
+    CONTROL_PLANE,
     RUNS_AS,
     ZONE,
     Scenario,
@@ -28,6 +30,7 @@ from tests.integration.features.preview.acting.scenarios import (
     count_replicas,
     generate_scenario,
     get_pod_spec,
+    list_waiting_pods,
 )
 
 # A no that names a race is right even if this cluster happens to win the race.
@@ -118,41 +121,89 @@ def copy_nodes(scenario: Scenario, counts: dict[str, int]) -> list[JsonObject]:
     ]
 
 
-def check_nodes_needed(scenario: Scenario) -> Verdict:
+def move_pods(cluster: Kube32, scenario: Scenario, keys: Sequence[str]) -> None:
+    """Delete pods, and create those without a controller again."""
+    names = [key.rpartition("/")[2] for key in keys]
+    if not names:
+        return
+    for name in names:
+        cluster.delete(f"pod/{name}")
+    apply(cluster, [])
+    apply(cluster, [obj for obj in scenario.existing if obj["kind"] == "Pod" and obj["metadata"]["name"] in names])
+
+
+class Purchase(NamedTuple):
+    """The nodes to add, and the pods to move afterwards."""
+
+    nodes: Sequence[JsonObject] = ()
+    moves: Sequence[str] = ()
+
+
+def ask_what_to_buy(scenario: Scenario, *options: str) -> tuple[Answer, Purchase]:
+    """Return the answer and its purchase. After a no, return plenty of nodes, which must not help either."""
     with scenario.start() as cluster:
-        answer = ask(cluster, scenario.manifests, "--nodes-needed")
-        counts = {item["like"]: item["count"] for item in answer.status["nodesNeeded"]["nodes"]}
-        if not answer.is_yes:  # Plenty of nodes must not help either.
+        answer = ask(cluster, scenario.manifests, "--nodes-needed", *options)
+        if not answer.is_yes:
             counts = {node["metadata"]["name"]: 8 // len(scenario.nodes) for node in scenario.nodes}
-        existing = list_surviving_workloads(cluster, scenario)
-        apply(cluster, copy_nodes(scenario, counts))
-        apply(cluster, scenario.manifests)
-        return answer.judge(holds=has_all_pods(cluster, [*existing, *scenario.manifests]))
+            return answer, Purchase(copy_nodes(scenario, counts), list_waiting_pods(cluster))
+    needed = answer.status["nodesNeeded"]
+    counts = {item["like"]: item["count"] for item in needed["nodes"]}
+    return answer, Purchase(copy_nodes(scenario, counts), needed.get("move", ()))
 
 
-def keeps_pods_without(scenario: Scenario, node: str, remove: Callable[[Kube32, str], bool]) -> bool:
-    """Apply the file, and return whether its pods run, and whether every pod runs again once `remove` took a node."""
-    objects = [*scenario.existing, *scenario.manifests]
+@contextmanager
+def start_with_file(scenario: Scenario, purchase: Purchase | None) -> Iterator[Kube32 | None]:
+    """Make the purchase and apply the file. Yield None unless its pods run, and after a purchase all others too."""
     with scenario.start() as cluster:
+        wanted = list(scenario.manifests)
+        if purchase is not None:
+            wanted += list_surviving_workloads(cluster, scenario)
+            apply(cluster, purchase.nodes)
+            move_pods(cluster, scenario, purchase.moves)
         apply(cluster, scenario.manifests)
-        if not has_all_pods(cluster, scenario.manifests):
+        yield cluster if has_all_pods(cluster, wanted) else None
+
+
+def check_nodes_needed(scenario: Scenario) -> Verdict:
+    answer, purchase = ask_what_to_buy(scenario)
+    with start_with_file(scenario, purchase) as cluster:
+        return answer.judge(holds=cluster is not None)
+
+
+def keeps_pods_without(
+    scenario: Scenario,
+    nodes: Sequence[str],
+    remove: Callable[[Kube32, Sequence[str]], bool],
+    purchase: Purchase | None = None,
+) -> bool:
+    """Apply the file, and return whether its pods run, and whether every pod runs again once `remove` took `nodes`."""
+    with start_with_file(scenario, purchase) as cluster:
+        if cluster is None:
             return False
         before, _ = count_pods(cluster)
-        elsewhere, _ = count_pods(cluster, without_node=node)
-        for obj in objects:
+        elsewhere, _ = count_pods(cluster, without_nodes=nodes)
+        # A pod that waits on one of the nodes still needs a place.
+        for name in list_waiting_pods(cluster):
+            before[get_workload_name(name)] += cluster.get(f"pod/{name}")["spec"]["nodeName"] in nodes
+        for obj in (*scenario.existing, *scenario.manifests):
             if obj["kind"] == "DaemonSet":
                 before[obj["metadata"]["name"]] = elsewhere[obj["metadata"]["name"]]
-        return remove(cluster, node) and count_pods(cluster, without_node=node)[0] >= before
+        return remove(cluster, nodes) and count_pods(cluster, without_nodes=nodes)[0] >= before
 
 
-def fail_node(cluster: Kube32, node: str) -> bool:
-    cluster.fault(f"node/{node}")
+def fail_nodes(cluster: Kube32, nodes: Sequence[str]) -> bool:
+    """Return False if the control plane is among the nodes. The simulated one would keep running."""
+    if any(CONTROL_PLANE in cluster.get(f"node/{node}")["metadata"]["labels"] for node in nodes):
+        return False
+    for node in nodes:
+        cluster.fault(f"node/{node}")
     cluster.advance(EVICTION_SECONDS)
     return True
 
 
-def drain_node(cluster: Kube32, node: str) -> bool:
+def drain_node(cluster: Kube32, nodes: Sequence[str]) -> bool:
     """Do what `kubectl drain --ignore-daemonsets` does in a cluster without budgets, and return whether it finishes."""
+    (node,) = nodes
     cluster.patch(f"node/{node}", {"spec": {"unschedulable": True}})
     pods = [pod["metadata"] for pod in cluster.list("pods", fields=f"spec.nodeName={node}")]
     if not all("ownerReferences" in pod for pod in pods):
@@ -164,19 +215,35 @@ def drain_node(cluster: Kube32, node: str) -> bool:
     return True
 
 
-def check_survive(scenario: Scenario) -> Verdict:
-    with scenario.start() as cluster:
-        answer = ask(cluster, scenario.manifests, "--survive", "node")
+def survives(scenario: Scenario, answer: Answer, options: Sequence[str], purchase: Purchase | None = None) -> bool:
+    """Return whether the pods survive each failure that the `options` of `--survive` ask about."""
+    domains: dict[str, list[str]] = {}
+    for node in (*scenario.nodes, *(purchase.nodes if purchase else ())):
+        name = node["metadata"]["name"]
+        labels = node["metadata"]["labels"]
+        if not ("--workers-only" in options and CONTROL_PLANE in labels):
+            domains.setdefault(labels[ZONE] if "zone" in options else name, []).append(name)
     # Start with the failure that the answer calls worst, because one that strands a pod settles the matter.
     worst = answer.status["survival"]["worst"]["name"]
-    names = sorted((node["metadata"]["name"] for node in scenario.nodes), key=lambda name: name != worst)
-    return answer.judge(holds=all(keeps_pods_without(scenario, name, fail_node) for name in names))
+    names = sorted(domains, key=lambda name: name != worst)
+    return all(keeps_pods_without(scenario, domains[name], fail_nodes, purchase) for name in names)
+
+
+def check_survive(options: Sequence[str], scenario: Scenario) -> Verdict:
+    with scenario.start() as cluster:
+        answer = ask(cluster, scenario.manifests, "--survive", *options)
+    return answer.judge(holds=survives(scenario, answer, options))
+
+
+def check_nodes_to_survive(options: Sequence[str], scenario: Scenario) -> Verdict:
+    answer, purchase = ask_what_to_buy(scenario, "--survive", *options)
+    return answer.judge(holds=survives(scenario, answer, options, purchase))
 
 
 def check_drain(scenario: Scenario) -> Verdict:
     with scenario.start() as cluster:
         answer = ask(cluster, scenario.manifests, "--drain", "n0")
-    return answer.judge(holds=keeps_pods_without(scenario, "n0", drain_node))
+    return answer.judge(holds=keeps_pods_without(scenario, ["n0"], drain_node))
 
 
 def make_change(cluster: Kube32, change: JsonObject, workload: JsonObject) -> None:
@@ -198,8 +265,9 @@ def make_change(cluster: Kube32, change: JsonObject, workload: JsonObject) -> No
         case "uncordon":
             cluster.patch(f"node/{name}", {"spec": {"unschedulable": False}})
         case "board":
-            like = change["text"].partition(" like ")[2]
-            zone = cluster.get(f"node/{like}")["metadata"]["labels"][ZONE] if like else change["text"].split()[-1]
+            addition = change["text"].partition(", then ")[0]
+            like = addition.partition(" like ")[2]
+            zone = cluster.get(f"node/{like}")["metadata"]["labels"][ZONE] if like else addition.split()[-1]
             cluster.apply(build_node(name, change["to"], zone))
         case "delete" if "scale down Deployment" in change["text"]:
             reference = f"deployment/{name.partition('-')[0]}"
@@ -209,6 +277,8 @@ def make_change(cluster: Kube32, change: JsonObject, workload: JsonObject) -> No
             cluster.patch(reference, {"spec": {"replicas": cluster.get(reference)["spec"]["replicas"] - 1}})
         case "delete":
             cluster.delete(f"pod/{name}")
+        case "move":
+            pass  # It follows the other changes.
         case _:
             raise AssertionError(f"this test cannot make the change {change}")
 
@@ -241,6 +311,7 @@ def remedy_holds(
                 apply(cluster, [])
             cluster.apply(workload)
         apply(cluster, [])
+        move_pods(cluster, scenario, [change["move"] for change in changes if "move" in change])
         apply(cluster, scenario.manifests)
         now_ready, now_unready = count_pods(cluster)
     is_helped = now_ready[name] > ready[name] and now_unready[name] <= changes[0].get("stillPending", 0)
@@ -256,10 +327,13 @@ def check_explain(scenario: Scenario) -> Verdict | None:
         if scenario.manifests:
             names = [item["pod"] for item in ask(cluster, scenario.manifests).status["placements"] if not item["node"]]
         else:
-            names = [pod["metadata"]["name"] for pod in cluster.list("pods") if not pod["spec"].get("nodeName")]
+            pending = [pod["metadata"]["name"] for pod in cluster.list("pods") if not pod["spec"].get("nodeName")]
+            names = list_waiting_pods(cluster) + pending
         if not names:
             return None
-        status = ask(cluster, scenario.manifests, "--explain", names[0]).status
+        answer = ask(cluster, scenario.manifests, "--explain", names[0])
+        status = answer.status
+        is_waiting = names[0] in list_waiting_pods(cluster)
         apply(cluster, scenario.manifests)
         ready, unready = count_pods(cluster)
     name = get_workload_name(names[0])
@@ -270,7 +344,9 @@ def check_explain(scenario: Scenario) -> Verdict | None:
         return "yes" if all(remedy_holds(scenario, name, item, ready, unready) for item in remedies) else "wrong yes"
     node_type = scenario.nodes[0]["metadata"]["annotations"][RUNS_AS]
     one_more = {"kind": "board", "object": "node/n0-new", "to": node_type, "text": "add one node like n0"}
-    return "wrong no" if remedy_holds(scenario, name, [one_more], ready, unready) else "no"
+    if is_waiting:
+        one_more["move"] = names[0]
+    return answer.judge(holds=remedy_holds(scenario, name, [one_more], ready, unready))
 
 
 class Question(NamedTuple):
@@ -280,11 +356,13 @@ class Question(NamedTuple):
         check: Returns None if the question makes no sense in a scenario.
         spare_nodes: The nodes that a scenario gets in addition, so that not every answer is no.
         has_file: If false, the scenario's file is applied before the question is asked.
+        limit_chance: The share of workloads whose limit exceeds their request, which can make pods wait on boards.
     """
 
     check: Callable[[Scenario], Verdict | None]
     spare_nodes: int = 0
     has_file: bool = True
+    limit_chance: float = 0.1
 
 
 QUESTIONS = {
@@ -293,7 +371,12 @@ QUESTIONS = {
     "explain-pending": Question(check_explain, has_file=False),
     "nodes-needed": Question(check_nodes_needed),
     "nodes-needed-pending": Question(check_nodes_needed, has_file=False),
-    "survive": Question(check_survive, spare_nodes=2),
+    "explain-waiting": Question(check_explain, has_file=False, limit_chance=0.8),
+    "nodes-needed-waiting": Question(check_nodes_needed, has_file=False, limit_chance=0.8),
+    "survive": Question(partial(check_survive, ["node"]), spare_nodes=2),
+    "survive-workers": Question(partial(check_survive, ["zone", "--workers-only"]), spare_nodes=2),
+    "nodes-to-survive": Question(partial(check_nodes_to_survive, ["node"])),
+    "nodes-to-survive-workers": Question(partial(check_nodes_to_survive, ["zone", "--workers-only"]), spare_nodes=1),
     "drain": Question(check_drain, spare_nodes=2),
     "how-many": Question(check_how_many),
 }
@@ -303,7 +386,9 @@ def check_random_question(name: str, scheduler: str, seed: int) -> tuple[Verdict
     question = QUESTIONS[name]
     rng = random.Random(f"{name} {scheduler} {seed}")
     while True:
-        scenario = generate_scenario(rng, scheduler, spare_nodes=question.spare_nodes)
+        scenario = generate_scenario(
+            rng, scheduler, spare_nodes=question.spare_nodes, limit_chance=question.limit_chance
+        )
         if not question.has_file:
             scenario = replace(scenario, existing=[*scenario.existing, *scenario.manifests], manifests=[])
         if verdict := question.check(scenario):

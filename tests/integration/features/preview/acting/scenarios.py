@@ -15,8 +15,10 @@ from kube32_sim.testing import Kube32
 
 HOSTNAME = "kubernetes.io/hostname"
 ZONE = "topology.kubernetes.io/zone"
+CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
 RUNS_AS = "sim.kube32.io/runs-as"
 SETTLE_SECONDS = 90
+WASM_IMAGE = "wasm://embedded/echo"  # A strict board runs only modules.
 # The options of a cluster and its types of node, by scheduler.
 SETUPS: dict[str, list[tuple[dict[str, Any], tuple[str, ...]]]] = {
     "kube32": [
@@ -63,16 +65,21 @@ def apply(cluster: Kube32, objects: Sequence[JsonObject]) -> None:
     cluster.advance(SETTLE_SECONDS)
 
 
-def count_pods(cluster: Kube32, *, without_node: str = "") -> tuple[Counter[str], Counter[str]]:
-    """Return the numbers of ready pods and of other pods by workload. Ignore those on the node `without_node`."""
+def count_pods(cluster: Kube32, *, without_nodes: Sequence[str] = ()) -> tuple[Counter[str], Counter[str]]:
+    """Return the numbers of ready pods and of other pods by workload. Ignore those on the nodes `without_nodes`."""
     ready: Counter[str] = Counter()
     unready: Counter[str] = Counter()
     for pod in cluster.list("pods"):
-        if pod["spec"].get("nodeName") != without_node and pod["status"]["phase"] not in ("Succeeded", "Failed"):
+        if pod["spec"].get("nodeName") not in without_nodes and pod["status"]["phase"] not in ("Succeeded", "Failed"):
             conditions = {item["type"]: item["status"] for item in pod["status"].get("conditions", ())}
             is_ready = conditions.get("Ready") == "True" and "deletionTimestamp" not in pod["metadata"]
             (ready if is_ready else unready)[pod["metadata"]["labels"]["app"]] += 1
     return ready, unready
+
+
+def list_waiting_pods(cluster: Kube32) -> list[str]:
+    """Return the names of the pods that are bound to a board, and wait there for memory."""
+    return [pod["metadata"]["name"] for pod in cluster.list("pods") if "InsufficientMemory" in str(pod["status"])]
 
 
 def count_replicas(objects: Sequence[JsonObject]) -> Counter[str]:
@@ -95,9 +102,11 @@ def build_node(name: str, node_type: str, zone: str = "a") -> JsonObject:
     return {"apiVersion": "v1", "kind": "Node", "metadata": metadata}
 
 
-def build_workload(kind: str, name: str, memory: str, replicas: int = 1, **spec: Any) -> JsonObject:
+def build_workload(
+    kind: str, name: str, memory: str, replicas: int = 1, image: str = "app:1", **spec: Any
+) -> JsonObject:
     """Build a workload whose pods have its name in the label `app`, and keep running."""
-    container = {"name": "main", "image": "app:1", "resources": {"requests": {"memory": memory}}}
+    container = {"name": "main", "image": image, "resources": {"requests": {"memory": memory}}}
     labels = {"app": name}
     template: JsonObject = {"metadata": {"labels": labels}, "spec": {"containers": [container], **spec}}
     if kind == "Pod":
@@ -116,10 +125,16 @@ def get_pod_spec(workload: JsonObject) -> JsonObject:
     return workload["spec"].get("template", workload)["spec"]
 
 
-def generate_scenario(rng: random.Random, scheduler: str, *, spare_nodes: int = 0) -> Scenario:
+def generate_scenario(
+    rng: random.Random, scheduler: str, *, spare_nodes: int = 0, limit_chance: float = 0.1
+) -> Scenario:
     options, node_types = rng.choice(SETUPS[scheduler])
     count = rng.randint(1, 3) + spare_nodes
     nodes = [build_node(f"n{number}", rng.choice(node_types), "ab"[number % 2]) for number in range(count)]
+    if spare_nodes and rng.random() < 0.3:
+        nodes[0]["metadata"]["labels"][CONTROL_PLANE] = ""
+
+    image = WASM_IMAGE if options.get("strict") else "app:1"
 
     def format_share(percent: int) -> str:
         """Return about that much of a node's memory."""
@@ -136,14 +151,16 @@ def generate_scenario(rng: random.Random, scheduler: str, *, spare_nodes: int = 
         elif scheduler != "kube32" and kind == "Deployment" and rng.random() < 0.15:
             terms = [{"topologyKey": HOSTNAME, "labelSelector": {"matchLabels": {"app": name}}}]
             spec["affinity"] = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": terms}}
-        workload = build_workload(kind, name, format_share(share), rng.randint(1, 3), **spec)
-        if rng.random() < 0.1:  # A board charges the limit, which its scheduler does not count.
-            get_pod_spec(workload)["containers"][0]["resources"]["limits"] = {"memory": format_share(share + 10)}
+        workload = build_workload(kind, name, format_share(share), rng.randint(1, 3), image, **spec)
+        if rng.random() < limit_chance:  # A board charges the limit, which its scheduler does not count.
+            get_pod_spec(workload)["containers"][0]["resources"]["limits"] = {
+                "memory": format_share(share + rng.choice((10, 30)))
+            }
         return workload
 
     existing = [generate_workload(f"old{number}") for number in range(rng.randint(0, 4 - spare_nodes))]
     if rng.random() < 0.2:  # Fleets often run an agent on each node.
-        existing.insert(0, build_workload("DaemonSet", "agent", format_share(rng.choice((8, 25)))))
+        existing.insert(0, build_workload("DaemonSet", "agent", format_share(rng.choice((8, 25))), image=image))
     if count > 1 and rng.random() < 0.1:
         existing.append({**nodes[-1], "spec": {"unschedulable": True}})
     return Scenario(
