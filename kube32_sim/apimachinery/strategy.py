@@ -116,6 +116,9 @@ class Strategy:
         """Return the grace period in seconds, or None if the kind does not support graceful deletion."""
         return None
 
+    def after_decode(self, obj: JsonObject, written: JsonObject) -> None:
+        """Modify `obj`, which has been decoded from `written`, and so has gained the zero values of Go's types."""
+
     def set_defaults(self, obj: JsonObject) -> None:
         """Fill in the defaults of the kind's schema version (idempotent; runs after every decode)."""
 

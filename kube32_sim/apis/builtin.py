@@ -14,7 +14,7 @@ from kube32_sim.apimachinery.strategy import Strategy
 from kube32_sim.apimachinery.tables import Columns
 from kube32_sim.apis import kube32, sim, webhook_reviews
 from kube32_sim.apis.kube32.schemas import build_definitions as kube32_definitions
-from kube32_sim.apis.kube32_strategies import KUBE32_STRATEGIES
+from kube32_sim.apis.kube32_strategies import KUBE32_STRATEGIES, STRICT_STRATEGIES
 from kube32_sim.apis.printers import get_columns
 from kube32_sim.apis.sim import container_behaviors
 from kube32_sim.apis.strategies import get_strategy
@@ -386,20 +386,24 @@ def build_builtin_table() -> ResourceTable:
     return ResourceTable(_get_builtin_resource_types())
 
 
-def enable_leniency(table: ResourceTable) -> None:
-    """Replace the resource types in `_LENIENT_KINDS` with variants that use kube32's relaxed write rules."""
-    for resource_type in _get_lenient_resource_types():
+def enable_leniency(table: ResourceTable, *, strict: bool = False) -> None:
+    """Replace the resource types in `_LENIENT_KINDS` with variants that use kube32's relaxed write rules.
+
+    With `strict`, the statuses of pods and Nodes are also stored as they were written.
+    """
+    for resource_type in _get_lenient_resource_types(strict=strict):
         table.replace(resource_type)
 
 
 @cache
-def _get_lenient_resource_types() -> tuple[ResourceType, ...]:
+def _get_lenient_resource_types(*, strict: bool) -> tuple[ResourceType, ...]:
+    strategies = STRICT_STRATEGIES if strict else KUBE32_STRATEGIES
     return tuple(
         replace(
             entry,
             lenient=True,
             upload_subresource="log" if entry.kind == "Pod" else None,
-            strategy=KUBE32_STRATEGIES.get(entry.group_resource, entry.strategy),
+            strategy=strategies.get(entry.group_resource, entry.strategy),
         )
         for entry in _get_builtin_resource_types()
         if entry.kind in _LENIENT_KINDS.get(entry.group, ())

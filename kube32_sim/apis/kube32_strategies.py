@@ -3,16 +3,26 @@
 from __future__ import annotations
 
 from kube32_sim.apimachinery.errors import FieldError
-from kube32_sim.apimachinery.group_resources import DAEMONSETS, JOBS, PODS
+from kube32_sim.apimachinery.group_resources import DAEMONSETS, JOBS, NODES, PODS
 from kube32_sim.apimachinery.leniency import BOARD_DOMAINS
 from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apps.strategy import DaemonSetStrategy
 from kube32_sim.apis.batch.strategy import JobStrategy
 from kube32_sim.apis.core.pod.strategy import PodStrategy
+from kube32_sim.apis.core.strategy import NodeStrategy
 
 _RESTART_POLICY = "spec.template.spec.restartPolicy"
 _JOB_CONTROLLER = "system:serviceaccount:kube-system:job-controller"
+# The fields of a status that Kubernetes returns even if they are empty, and that a kubelet may leave out.
+_FILLED_IN_FIELDS = frozenset(
+    (
+        *("image", "imageID", "lastState", "startedAt", "finishedAt"),
+        *("lastProbeTime", "lastHeartbeatTime", "lastTransitionTime"),
+        *("architecture", "bootID", "kubeProxyVersion", "machineID", "operatingSystem", "systemUUID"),
+        *("nodeInfo", "containerRuntimeVersion", "kernelVersion", "kubeletVersion", "osImage"),
+    )
+)
 
 
 class Kube32PodStrategy(PodStrategy):
@@ -39,6 +49,49 @@ class Kube32PodStrategy(PodStrategy):
         status, old_status = obj["status"], old.get("status", {})
         if status.get("hostIP") != old_status.get("hostIP") and status.get("hostIPs") == old_status.get("hostIPs"):
             status.pop("hostIPs", None)
+
+
+class StrictPodStrategy(Kube32PodStrategy):
+    """Write strategy for Pods that adds nothing to a status, because a board stores that as it was written."""
+
+    def after_decode(self, obj: JsonObject, written: JsonObject) -> None:
+        _drop_unwritten_fields(obj.get("status"), written.get("status"))
+
+    def set_status_defaults(self, obj: JsonObject) -> None:
+        """Do nothing, because a board does not derive `podIPs` from `podIP`."""
+
+    def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:
+        super().prepare_create(obj, context)
+        del obj["status"]["qosClass"]
+
+    def keep_omitted_fields(self, status: JsonObject, old_status: JsonObject) -> None:
+        """Do nothing, because only the kubelet decides which fields a status has."""
+
+    def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
+        """Let a kubelet set `qosClass`, which is otherwise immutable because the server sets it."""
+        problems = super().validate_status_update(obj, old, context)
+        return [problem for problem in problems if problem.field != "status.qosClass"]
+
+
+class StrictNodeStrategy(NodeStrategy):
+    """Write strategy for Nodes that adds nothing to a status, because a board stores that as it was written."""
+
+    def after_decode(self, obj: JsonObject, written: JsonObject) -> None:
+        _drop_unwritten_fields(obj.get("status"), written.get("status"))
+
+
+def _drop_unwritten_fields(decoded: object, written: object) -> None:
+    """Remove the `_FILLED_IN_FIELDS` that decoding has added anywhere in a value."""
+    if isinstance(decoded, list) and isinstance(written, list):
+        for item, written_item in zip(decoded, written, strict=True):
+            _drop_unwritten_fields(item, written_item)
+    elif isinstance(decoded, dict):
+        written = written if isinstance(written, dict) else {}
+        for name, value in list(decoded.items()):
+            if name in _FILLED_IN_FIELDS and written.get(name) is None:
+                del decoded[name]
+            elif isinstance(value, dict | list):
+                _drop_unwritten_fields(value, written.get(name))
 
 
 class Kube32DaemonSetStrategy(DaemonSetStrategy):
@@ -68,3 +121,4 @@ KUBE32_STRATEGIES: dict[tuple[str, str], Strategy] = {
     DAEMONSETS: Kube32DaemonSetStrategy(),
     JOBS: Kube32JobStrategy(),
 }
+STRICT_STRATEGIES = KUBE32_STRATEGIES | {PODS: StrictPodStrategy(), NODES: StrictNodeStrategy()}

@@ -224,6 +224,7 @@ class LocalClient(EventClient, HeartbeatClient):
         decoded, _ = decode.decode(
             content, resource_type.schema, resource_type.kind, resource_type.api_version, lenient=resource_type.lenient
         )
+        resource_type.strategy.after_decode(decoded, content)
         return conversion.to_storage_version(resource_type, decoded)
 
     async def get(self, resource: Resource, namespace: str, name: str) -> JsonObject:
@@ -398,7 +399,7 @@ class LocalClient(EventClient, HeartbeatClient):
         request = self._build_request(resource_type, namespace, name)
         stored = registry.store.get(resource_type.group_resource, request.key)
         entries = stored.get_object()["metadata"].get("managedFields") if stored is not None else None
-        if entries and entries[-1]["manager"] != self._field_manager:
+        if heartbeat.occurrences and entries and entries[-1]["manager"] != self._field_manager:
             return None  # another manager wrote last, so managedFields must be reordered
         writer = registry.store.create_heartbeat_writer(
             resource_type.group_resource, request.key, int(version), heartbeat

@@ -61,6 +61,7 @@ def create_scheduler(options: ServeOptions, profile: Profile, store: Store) -> S
         profile.scheduler, options.scheduler_config, profile.firmware, strict=profile.kubelet.loads_modules
     )
     scheduler = build_scheduler(algorithm, options.reconcile_interval)
+    scheduler.writes_sparse_status = profile.kubelet.writes_sparse_status
     scheduler.follow(store)
     return scheduler
 

@@ -56,7 +56,7 @@ def build_in_process_api(
     if not profile.api.kube32_group:
         remove_kube32_types(state.table)
     if profile.api.lenient:
-        enable_leniency(state.table)
+        enable_leniency(state.table, strict=profile.api.strict)
     broadcaster = WatchBroadcaster(store, state.clock)
     http_broadcaster = broadcaster
     if store.defers_durability:  # HTTP clients must not see a write that can still be rolled back.

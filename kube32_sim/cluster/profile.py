@@ -171,7 +171,8 @@ def resolve_profile(options: ServeOptions) -> Profile:
     if options.strict:
         plugins -= {"ServiceAccount"}
         api = replace(profile.api, strict=True)
-        profile = replace(profile, api=api, kubelet=profile.kubelet._replace(loads_modules=True))
+        kubelet = profile.kubelet._replace(loads_modules=True, writes_sparse_status=True)
+        profile = replace(profile, api=api, kubelet=kubelet)
     if base is KUBERNETES and not profile.has_controllers:
         # A standalone kube-apiserver, as in envtest: nothing creates ServiceAccounts, and no add-on needs the CA.
         plugins -= {"ServiceAccount"}

@@ -172,6 +172,10 @@ class Platform(ABC):
 
     # Converting between a pod's state and its status.
 
+    def build_pod_annotations(self, pod: JsonObject, state: PodState, status: JsonObject) -> dict[str, str | None]:
+        """Return the changes of a pod's annotations that are written with its new `status`. Most nodes have none."""
+        return {}
+
     @abstractmethod
     def should_write_status(self, entry: PodEntry, state: PodState, *, is_deleting: bool) -> bool:
         """Return whether to bring the stored status up to date. `is_deleting` says that the pod is removed next."""

@@ -100,7 +100,10 @@ class PodPublisher:
             return
         effective_pod = self._platform.get_effective_pod(pod)
         new = self._platform.generate_status(effective_pod, state, worker.runtime.host_ip, worker.runtime.pod_ip)
-        if changes := build_status_patch(pod.get("status") or {}, new):
+        changes = build_status_patch(pod.get("status") or {}, new)
+        if annotations := self._platform.build_pod_annotations(effective_pod, state, new):
+            await self._patch(worker, {"metadata": {"annotations": annotations}, "status": changes})
+        elif changes:
             await self._patch(worker, {"status": changes})
         if state.is_terminal:
             outbox.owes_final_status = False

@@ -19,6 +19,7 @@ class Firmware:
             unfinished pod. Boards publish their free memory in an annotation.
         sets_overhead: The server sets a new pod's `spec.overhead` to the memory that the Wasm runtime takes.
         uses_pod_port: Endpoints have the port on which a node serves all its pods. Only `--strict` imitates this.
+        reports_condition_times: A Node's conditions have timestamps. Only `--strict` imitates their absence.
         pod_memory: The allocatable memory of the board types for which it differs from `boards.toml`.
     """
 
@@ -29,6 +30,7 @@ class Firmware:
     has_constant_memory: bool = False
     sets_overhead: bool = False
     uses_pod_port: bool = False
+    reports_condition_times: bool = False
     pod_memory: Mapping[str, int] = field(default_factory=dict)
 
 
@@ -43,6 +45,7 @@ RELEASE_0_1 = Firmware(
     has_constant_memory=True,
     sets_overhead=True,
     uses_pod_port=True,
+    reports_condition_times=True,
     pod_memory={"cardputer": 80 * 1024, "atoms3-lite": 80 * 1024},
 )
 

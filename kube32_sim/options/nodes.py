@@ -111,6 +111,7 @@ class KubeletRules(NamedTuple):
 
     Attributes:
         loads_modules: A board fails pods whose Wasm module is missing or invalid, and counts the runtime's memory.
+        writes_sparse_status: A board leaves out the fields of its Node and its pods that a real one does not write.
         firmware: What a board runs.
         waits_for_volumes: Pods on Linux nodes wait for the sources of their volumes.
         survives_power_loss: A Linux node restarts its containers after a power loss, instead of deleting its pods.
@@ -123,6 +124,7 @@ class KubeletRules(NamedTuple):
     """
 
     loads_modules: bool = False
+    writes_sparse_status: bool = False
     firmware: Firmware = BASELINE
     waits_for_volumes: bool = False
     survives_power_loss: bool = False

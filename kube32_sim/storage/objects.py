@@ -40,7 +40,8 @@ class Heartbeat(NamedTuple):
     Attributes:
         field: Name of the JSON field, such as `renewTime`.
         text: The current timestamp.
-        occurrences: Number of times that the field appears in the object with this timestamp.
+        occurrences: Number of times that the field appears in the object with this timestamp. With 0, a heartbeat
+            changes only the object's revision.
     """
 
     field: str
@@ -345,7 +346,7 @@ class StoredObject:
         text = f'"{heartbeat.field}":"{heartbeat.text}"'
         if self.raw.count(text.encode(), self._meta_end) != heartbeat.occurrences:
             return False
-        offset = _find_timestamp_offset(self.raw, self._meta_end)
+        offset = _find_timestamp_offset(self.raw, self._meta_end) if heartbeat.occurrences else 0
         return not offset or self.raw.startswith(_truncate_to_seconds(heartbeat.text), offset)
 
     def with_heartbeat(self, revision: int, heartbeat: Heartbeat, text: str) -> HeartbeatRevision:
@@ -405,7 +406,7 @@ class HeartbeatRevision(StoredObject):
         field = self.base_heartbeat.field
         raw = base.raw
         end = base._meta_end
-        offset = _find_timestamp_offset(raw, end)
+        offset = _find_timestamp_offset(raw, end) if self.base_heartbeat.occurrences else 0
         before = f'"{field}":"{self.base_heartbeat.text}"'
         after = f'"{field}":"{self.text}"'
         head = _VERSIONED_PREFIX % self.revision

@@ -97,9 +97,7 @@ def start_cluster(
     from kube32_sim.cluster.python_api.handle import Cluster, Kube32, get_running_cluster
     from kube32_sim.storage.interface import StoreError
     from kube32_sim.testing.hints import replace_flags, reword_hints
-    from kube32_sim.testing.reminders import ensure_reminders
 
-    ensure_reminders(config)
     isolation = ensure_isolation(config)
     settings = {name: isolation.expand_home(text) for name, text in read_settings(config).items()}
     markers = [resolve_paths(config, marker) for marker in markers]

@@ -1,4 +1,4 @@
-"""Give remedies in pytest's terms: reword messages that name a flag of `serve`, and explain a fixture's scope."""
+"""Give remedies in pytest's terms: reword messages that name a flag of `serve`, and explain others' errors."""
 
 from __future__ import annotations
 
@@ -25,6 +25,22 @@ _BOARD_REMEDIES = {
 }
 # Pytest has no exception class for this error, so only its text identifies it.
 _SCOPE_MISMATCH = re.compile(rf"ScopeMismatch: .* function scoped fixture ({FIXTURE}|{FIXTURE}_factory) with")
+# The ValueError of the official client's models: since version 37, and before that.
+_MISSING_FIELD = re.compile(
+    r"validation errors? for V1(NodeSystemInfo|ContainerStatus)\b"
+    r"|Invalid value for `(architecture|boot_id|image|image_id)`, must not be `None`"
+)
+
+
+def explain_missing_fields(output: str) -> str | None:
+    """Return a remedy if a failed test's output shows that the official client could not read a board's status."""
+    if not _MISSING_FIELD.search(output):
+        return None
+    return (
+        "hint: the official Python client's models require fields that a board omits, so this code fails on real "
+        'boards too. Pass _preload_content=False and parse the JSON, or watch with Watch("object"), as in the guide '
+        '"Move from the simulator to real boards" (docs/how-to/real-boards.md).'
+    )
 
 
 def explain_scope_mismatch(failure: str) -> str | None:

@@ -73,12 +73,18 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
             entry.pop_ineffective_calls()
     if not report.failed:
         return
-    from kube32_sim.testing.hints import explain_scope_mismatch  # Only a failure needs this module.
+    from kube32_sim.testing.hints import explain_missing_fields, explain_scope_mismatch
 
     _add_configuration_hint(item.config, report)
     if hint := explain_scope_mismatch(report.longreprtext):
         report.sections.append(("kube32-sim", hint))
     _add_cluster_sections(item, report, getattr(item, "funcargs", None) or {})
+    # A controller may have caught the error and only logged it, so search its output too.
+    output = "\n".join([report.longreprtext, *(text for _, text in report.sections)])
+    if any(entry.engine.options.strict for entry in item.config.stash[CLUSTERS]) and (
+        hint := explain_missing_fields(output)
+    ):
+        report.sections.append(("kube32-sim", hint))
 
 
 def _warn_about_ignored_parameters(item: pytest.Item) -> None:

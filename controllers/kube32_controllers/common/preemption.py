@@ -25,7 +25,7 @@ from kube32_sim.scheduler.interface import Decision
 PREEMPTING = f"{COMPONENT}: preempting to accommodate a higher priority pod"
 
 
-def plan_nomination(pod: JsonObject, decision: Decision, now: str) -> tuple[Action, ...]:
+def plan_nomination(pod: JsonObject, decision: Decision, now: str | None) -> tuple[Action, ...]:
     """Return the actions that mark a pod as unschedulable and update its nominated node."""
     status = pod.get("status") or {}
     if (status.get("nominatedNodeName") or "") != decision.nominated:

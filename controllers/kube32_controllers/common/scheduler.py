@@ -65,15 +65,15 @@ def build_failed_scheduling_event(pod: JsonObject, message: str) -> Emit:
     return Emit(build_object_reference("v1", "Pod", pod), "Warning", "FailedScheduling", message, COMPONENT)
 
 
-def build_unschedulable_condition(message: str, now: str, generation: int | None = None) -> JsonObject:
-    """Build the PodScheduled=False condition for the given generation of a pod."""
-    condition = {
-        "type": "PodScheduled",
-        "status": "False",
-        "reason": "Unschedulable",
-        "message": message,
-        "lastTransitionTime": now,
-    }
+def build_unschedulable_condition(message: str, now: str | None, generation: int | None = None) -> JsonObject:
+    """Build the PodScheduled=False condition for the given generation of a pod.
+
+    Without `now`, it has neither a time nor a generation, as on a real board.
+    """
+    condition = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": message}
+    if now is None:
+        return condition
+    condition["lastTransitionTime"] = now
     return {**condition, "observedGeneration": generation} if generation else condition
 
 
@@ -112,7 +112,7 @@ def build_bind_actions(
 
 
 def build_unschedulable_actions(
-    pod: JsonObject, message: str, now: str, reason: str = "Unschedulable"
+    pod: JsonObject, message: str, now: str | None, reason: str = "Unschedulable"
 ) -> tuple[Action, ...]:
     """Return the actions that mark a pod as unschedulable and emit a FailedScheduling event.
 
@@ -166,6 +166,7 @@ class Scheduler(SweepingController):
         on_attempt: Called before each decision about a pod. Previews record the reasons with it.
         on_preemption: Called with a pod and its victims, just before they are evicted.
         preemptions: The history of each pending pod that has preempted others, by its UID.
+        writes_sparse_status: The condition of an unschedulable pod has only the fields that kube32 writes.
     """
 
     watches: tuple[Resource, ...] = (PODS, NODES)
@@ -180,12 +181,17 @@ class Scheduler(SweepingController):
         self.on_attempt: Callable[[JsonObject, PodInfo], None] = lambda pod, info: None
         self.on_preemption: Callable[[PodInfo, list[JsonObject]], None] = lambda info, victims: None
         self.preemptions: dict[str, PreemptionHistory] = {}
+        self.writes_sparse_status = False
         self._interval = interval
         self._is_held_back: Callable[[JsonObject], bool] = lambda pod: False
         self._attempt_counts: dict[Attempt, int] = {}
         self._last_sweep_position = -1
         self._last_reported: tuple[int, str, int] | tuple[()] = ()
         self._has_backlog = False
+
+    def _get_failure_time(self, now: str) -> str | None:
+        """Return the time for the condition of a pod that is found to be unschedulable, if that has one."""
+        return None if self.writes_sparse_status else now
 
     @property
     def honors_node_constraints(self) -> bool:

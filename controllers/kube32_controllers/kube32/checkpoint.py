@@ -14,7 +14,7 @@ from kube32_sim.apimachinery.meta import get_annotations, get_name, is_condition
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
 from kube32_sim.apis.core.node_state import is_node_ready
-from kube32_sim.apis.core.pod.state import is_finished, is_terminating
+from kube32_sim.apis.core.pod.state import build_new_status, is_finished, is_terminating
 from kube32_sim.apis.kube32 import RESTORE_FROM, WASM_SHA256
 from kube32_sim.apis.kube32.migration import EVICTION, FINISHED_PHASES, TRIGGER_LABEL, find_blockers, is_running
 from kube32_sim.client import BLOBS, CHECKPOINTS, NODES, PODS, Resource
@@ -201,7 +201,7 @@ def _build_recreate_action(checkpoint: JsonObject, pod: JsonObject, node: str, n
     if annotations:
         metadata["annotations"] = annotations
     spec = {key: value for key, value in pod["spec"].items() if key != "nodeName"}
-    status = {"phase": "Pending", "qosClass": pod["status"].get("qosClass", "BestEffort")}
+    status = build_new_status(pod)
     if node:
         spec["nodeName"] = node
         status["conditions"] = [build_scheduled_condition(format_rfc3339(now))]

@@ -117,7 +117,7 @@ class KestrelScheduler(BoardScheduler):
         # A requeued victim gets no message, because it would then count as tried.
         has_outdated_message = info.message not in ("", VICTIMS_GO_FIRST) and self.algorithm.schedule(info).node
         if has_outdated_message and (pod := lister.get(PODS, *key.split("/"))):
-            actions = build_unschedulable_actions(pod, VICTIMS_GO_FIRST, format_rfc3339(now))
+            actions = build_unschedulable_actions(pod, VICTIMS_GO_FIRST, self._get_failure_time(format_rfc3339(now)))
         return ReconcileResult(actions, now + self._interval)
 
     def _is_behind_victims(self, info: PodInfo, now: float) -> bool:
@@ -146,7 +146,7 @@ class KestrelScheduler(BoardScheduler):
         if pod["metadata"]["uid"] in self.preemptions and self._frees_board_at_once(decision):
             # Replacements with a `nodeName` bypass the scheduler, so the next ones would arrive before the next pass.
             return *evictions, *build_bind_actions(pod, decision.nominated)
-        return *plan_nomination(pod, decision, now), *evictions
+        return *plan_nomination(pod, decision, self._get_failure_time(now)), *evictions
 
     def _frees_board_at_once(self, decision: Decision) -> bool:
         """Return whether all victims have a controller, and are bound to a board on which they hold nothing yet."""

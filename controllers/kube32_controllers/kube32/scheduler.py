@@ -56,7 +56,8 @@ class BoardScheduler(Scheduler):
         self.on_attempt(pod, info)
         decision = self._schedule_new_pod(pod, info, now)
         if decision.node is None:
-            condition = build_unschedulable_condition(decision.message, now, pod["metadata"].get("generation"))
+            generation = pod["metadata"].get("generation")
+            condition = build_unschedulable_condition(decision.message, self._get_failure_time(now), generation)
         else:
             condition = build_scheduled_condition(now)
             pod["spec"]["nodeName"] = decision.node
@@ -83,7 +84,7 @@ class BoardScheduler(Scheduler):
 
     def _plan_failure(self, pod: JsonObject, decision: Decision, lister: Lister, now: str) -> tuple[Action, ...]:
         """Return the actions for a pod that fits on no node."""
-        return build_unschedulable_actions(pod, decision.message, now)
+        return build_unschedulable_actions(pod, decision.message, self._get_failure_time(now))
 
     def check_fit(self, pod: JsonObject, node: str) -> str | None:
         """Return the reason why a pod does not fit on a node, or None if it fits."""
@@ -132,7 +133,9 @@ class Kube32Scheduler(BoardScheduler):
         pinned = replace(spec, request=spec.request._replace(node_name=node))
         message = self.algorithm.decide(pinned).message
         unbound = build_unbound_pod(pod)
-        condition = build_unschedulable_condition(message, now, pod["metadata"].get("generation"))
+        condition = build_unschedulable_condition(
+            message, self._get_failure_time(now), pod["metadata"].get("generation")
+        )
         unbound["status"] = with_condition(unbound["status"], condition)
         cause = Cause(COMPONENT, "NodeGone", f"its node {node} does not exist", ObjectRef("Node", "", node))
         update = Update(PODS, pod["metadata"]["namespace"], unbound, subresource=UNBIND, cause=cause)

@@ -118,7 +118,7 @@ class UpstreamScheduler(Scheduler):
 
     def _plan_failure(self, pod: JsonObject, decision: Decision, lister: Lister, now: str) -> Iterator[Action]:
         """Yield the actions that mark a pod as unschedulable, and that free devices or evict pods for it."""
-        yield from plan_nomination(pod, decision, now)
+        yield from plan_nomination(pod, decision, self._get_failure_time(now))
         if decision.deallocate:
             claim = self.cache.get_objects("ResourceClaim", pod["metadata"]["namespace"])[decision.deallocate]
             text = "no node that can access the claim's devices fits the pod"

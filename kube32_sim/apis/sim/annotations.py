@@ -39,6 +39,7 @@ MEMORY_USAGE = PREFIX + "memory-usage"
 FAULT = PREFIX + "fault"
 FAULT_PERIOD = PREFIX + "fault-period"  # on a Node: see `FaultPeriod`
 PREEMPTED = PREFIX + "preempted"  # on a Pod: see `Preemption`
+CONTAINER_ID = PREFIX + "container-id"  # on a Pod: see `kubelet.board.sparse_status`
 BOARD_DEFINITION = PREFIX + "board-definition"  # fields of a user-defined board type, as JSON
 RUNS_AS = PREFIX + "runs-as"  # the type as which a simulated kubelet runs a Node (see `kubelet.takeover`)
 # On a Node to which a snapshot load gave a simulated kubelet: "stopped" if it also set that fault, or else "running".
@@ -265,6 +266,7 @@ KNOWN_ANNOTATIONS: Mapping[str, Mapping[str, ValueRule]] = {
         FAULT: ValueRule(lambda text: parse_pod_fault(text) is not None, f"not one of {POD_FAULT_SYNTAX}"),
         LOG: ValueRule(lambda text: True, "not a string"),
         PREEMPTED: ValueRule(bool, "not the record of a preemption"),
+        CONTAINER_ID: ValueRule(bool, "not the ID of a container"),
         **_USAGE_RULES,
     },
     "Node": {

@@ -95,6 +95,7 @@ class ApplyConfiguration:
             raise build_undecodable_body_error(
                 resource_type.kind, resource_type.version, resource_type.kind, str(error)
             ) from None
+        resource_type.strategy.after_decode(decoded, obj)
         for path in unknown:
             if path.endswith(leniency.SD_SOURCE):  # The merge does not reject this kube32-only field.
                 raise errors.bad_request(f"failed to create typed patch object: .{path}: field not declared in schema")

@@ -24,6 +24,7 @@ from kube32_sim.apimachinery.serializer.decode import (
 )
 from kube32_sim.apimachinery.serializer.decode.diagnose import get_json_type_name
 from kube32_sim.apimachinery.serializer.decode.scalars import strip_exact_numbers
+from kube32_sim.apimachinery.strategy import Strategy
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.decoding import decode_custom_resource
 
@@ -37,7 +38,9 @@ _MAX_SUMMARY_BYTES = 30
 def build_body_type(group: str, version: str, kind: str) -> ResourceType:
     """Build a ResourceType for a kind that appears only in request bodies, such as Binding or Scale."""
     key = schema.find_definition_key(group, version, kind) or ""
-    return ResourceType(group, version, kind, plural="", singular="", namespaced=True, schema=key, verbs=())
+    return ResourceType(
+        group, version, kind, plural="", singular="", namespaced=True, schema=key, verbs=(), strategy=Strategy()
+    )
 
 
 def get_subresource_body_type(resource_type: ResourceType, sub: Subresource, data: bytes) -> ResourceType:
@@ -72,6 +75,7 @@ def decode_body(
             error.warnings = _find_unknown_fields(body, resource_type)
         raise
     obj, unknown = _decode(body, resource_type)
+    resource_type.strategy.after_decode(obj, body.value)
     if field_validation == strictness.IGNORE:
         return obj, body.warnings
     strict_errors = _collect_strict_errors(body, [path for path in unknown if path not in ignored_fields])

@@ -150,6 +150,7 @@ class Patcher:
             )
         except (DecodeError, jsontext.JsonError) as error:
             raise error_context.build_invalid_patch_error(str(error)) from None
+        resource_type.strategy.after_decode(obj, patched)
         return obj, unknown
 
     def _check_type(self, error_context: _PatchErrorContext) -> None:

@@ -11,8 +11,7 @@ from kube32_sim.apimachinery.group_resources import NODES
 from kube32_sim.apimachinery.meta import get_controller_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import has_simulated_kubelet
-from kube32_sim.apis.core.pod.resources import compute_qos_class
-from kube32_sim.apis.core.pod.state import is_terminating
+from kube32_sim.apis.core.pod.state import build_new_status, is_terminating
 from kube32_sim.apiserver.registry.write import Write
 from kube32_sim.storage.interface import Store
 
@@ -42,4 +41,4 @@ def build_requeued_pod(victim: JsonObject) -> JsonObject:
     """Return a pending pod with the metadata and spec of a victim that has stopped."""
     metadata = {name: value for name, value in victim["metadata"].items() if name not in _DELETION_FIELDS}
     spec = {name: value for name, value in victim["spec"].items() if name != "nodeName"}
-    return {"metadata": metadata, "spec": spec, "status": {"phase": "Pending", "qosClass": compute_qos_class(spec)}}
+    return {"metadata": metadata, "spec": spec, "status": build_new_status(victim)}

@@ -2,13 +2,9 @@
 
 from __future__ import annotations
 
-import logging
-import re
-
-from aiohttp import hdrs, web
+from aiohttp import web
 
 from kube32_sim.apimachinery import errors, options
-from kube32_sim.apimachinery.group_resources import NODES, PODS
 from kube32_sim.apimachinery.paths import RequestInfo
 from kube32_sim.apimachinery.serializer import negotiation
 from kube32_sim.apimachinery.users import User
@@ -18,10 +14,6 @@ from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.features.strict import surface
 from kube32_sim.features.strict.documents import Kube32DocumentHandler
 from kube32_sim.features.strict.watches import StreamLimiter
-
-reminder_log = logging.getLogger("kube32_sim.reminders")  # The pytest plugin repeats these in its summary.
-
-_PYTHON_CLIENT = re.compile(r"OpenAPI-Generator/[^/]+/python")
 
 
 class StrictFilter:
@@ -35,7 +27,6 @@ class StrictFilter:
         self._documents = Kube32DocumentHandler(registry.table)
         self._streams = StreamLimiter(registry.store)
         self._deferred_writes = registry.clock.deferred_writes
-        self._has_reminded = False
 
     def check(self, request: web.BaseRequest, info: RequestInfo, user: User) -> None:
         if surface.is_exempt(request, info):
@@ -62,7 +53,6 @@ class StrictFilter:
         if surface.is_exempt(context.request, info):
             return await handler(context, accept)
         context.strict = True
-        self._remind_python_client(context)
         if not info.subresource:
             accept = _replace_unknown_accept(accept)
         if info.verb == "watch" or (
@@ -78,26 +68,6 @@ class StrictFilter:
             ):
                 raise error
         return await handler(context, accept)
-
-    def _remind_python_client(self, context: RequestContext) -> None:
-        """Log once that the official Python client cannot decode a board's Nodes and pods.
-
-        This is not a Warning header, because a client that has applied the remedy sends the same request.
-        """
-        if (
-            not self._has_reminded
-            and context.resource_type.group_resource in (NODES, PODS)
-            and context.info.subresource in ("", "status")
-            and context.info.verb != "create"
-            and _PYTHON_CLIENT.match(context.request.headers.get(hdrs.USER_AGENT, ""))
-        ):
-            self._has_reminded = True
-            reminder_log.warning(
-                "on real boards, the official Python client raises when it reads a Node or a started pod, because "
-                "kube32 omits imageID and most of nodeInfo; pass _preload_content=False and parse the JSON, or watch "
-                'with Watch("object"), as in the guide "Move from the simulator to real boards"; to hide this '
-                'reminder in pytest, add "ignore:on real boards, the official Python client" to filterwarnings'
-            )
 
 
 def _replace_unknown_accept(accept: str) -> str:

@@ -129,7 +129,7 @@ class FirmwareUpdater:
     async def _report_progress(self, step: str, message: str, annotations: JsonObject) -> None:
         status = str(step in _ACTIVE_STEPS)
         condition = {"type": kube32.FIRMWARE_CONDITION, "status": status, "reason": step, "message": message}
-        if status != self._condition.get("status"):
+        if self._node.reports_times and status != self._condition.get("status"):
             condition["lastTransitionTime"] = self._clock.now_rfc3339()
         await self._node.patch({"metadata": {"annotations": annotations}, "status": {"conditions": [condition]}})
         self._state.step_ends_at = self._state.rollback_at = None

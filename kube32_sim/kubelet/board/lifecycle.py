@@ -36,7 +36,8 @@ def trim_pod_for_board(pod: JsonObject) -> JsonObject:
     spec = pod["spec"]
     first = spec["containers"][0]
     container = {field: first[field] for field in _CONTAINER_FIELDS if field in first}
-    return {**pod, "spec": {"containers": [container], "restartPolicy": spec.get("restartPolicy", "Always")}}
+    policy = spec.get("restartPolicy", "Always")
+    return {**pod, "spec": {"containers": [container], "restartPolicy": policy, "nodeName": spec.get("nodeName", "")}}
 
 
 def wait_for_image(state: PodState, pull: ImagePull | None, now: float) -> PodState | None:

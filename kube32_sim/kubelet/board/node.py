@@ -20,7 +20,7 @@ from kube32_sim.kubelet.node.objects import (
     format_amounts,
     index_conditions_by_type,
 )
-from kube32_sim.kubelet.node_types import KIB
+from kube32_sim.kubelet.node_types import KIB, NodeType
 from kube32_sim.version import KUBE32_VERSION
 
 # A board reports the MemoryPressure condition while it has fewer free bytes than this.
@@ -41,9 +41,14 @@ _FACTORY_FIRMWARE = {
 
 
 class BoardNodeBuilder(NodeBuilder):
-    """The `NodeBuilder` for boards."""
+    """The `NodeBuilder` for boards. With `is_sparse`, it writes only the fields that a real board does."""
 
     foreign_entries = ("DiskPressure", "PIDPressure", "Hostname")
+
+    def __init__(self, node_type: NodeType, *, is_sparse: bool = False) -> None:
+        super().__init__(node_type)
+        self.reports_times = not is_sparse or node_type.firmware.reports_condition_times
+        self.reports_boot_id = not is_sparse
 
     def build_annotations(self, existing: Mapping[str, str]) -> dict[str, str]:
         # Prefer the Node's existing annotations to the factory values, so that a firmware update survives a restart of

@@ -8,7 +8,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apis.kube32.modules import find_module_source
 from kube32_sim.apis.sim.annotations import NodeFault
-from kube32_sim.kubelet.board import admission, lifecycle
+from kube32_sim.kubelet.board import admission, lifecycle, sparse_status
 from kube32_sim.kubelet.board.firmware import FirmwareUpdater
 from kube32_sim.kubelet.board.modules import load_module
 from kube32_sim.kubelet.board.node import BoardNodeBuilder
@@ -46,12 +46,11 @@ class BoardPlatform(Platform):
     get_effective_pod = staticmethod(lifecycle.trim_pod_for_board)
     admit = staticmethod(admission.admit)
     advance = staticmethod(lifecycle.advance_on_board)
-    generate_status = staticmethod(generate_board_status)
     restore_state = staticmethod(restore_board_state)
 
     def __init__(self, node_type: NodeType, rules: KubeletRules) -> None:
         self._node_type = node_type.with_firmware(rules.firmware)
-        self.node_builder = BoardNodeBuilder(self._node_type)
+        self.node_builder = BoardNodeBuilder(self._node_type, is_sparse=rules.writes_sparse_status)
         self._rules = rules
 
     def create_ledger(self) -> ResourceLedger:
@@ -121,6 +120,13 @@ class BoardPlatform(Platform):
         self, pod: JsonObject, state: PodState, runtime: RuntimeView, stopped_at: float, now: float
     ) -> AdvanceResult:
         return AdvanceResult(lifecycle.reboot_board(state, stopped_at, now, message=""))
+
+    def generate_status(self, pod: JsonObject, state: PodState, host_ip: str, pod_ip: str) -> JsonObject:
+        status = generate_board_status(pod, state, host_ip, pod_ip)
+        return sparse_status.make_sparse(pod, state, status) if self._rules.writes_sparse_status else status
+
+    def build_pod_annotations(self, pod: JsonObject, state: PodState, status: JsonObject) -> dict[str, str | None]:
+        return sparse_status.build_id_annotation(pod, state, status) if self._rules.writes_sparse_status else {}
 
     def should_write_status(self, entry: PodEntry, state: PodState, *, is_deleting: bool) -> bool:
         if is_deleting and not entry.pod["metadata"].get("finalizers"):

@@ -5,6 +5,7 @@ from __future__ import annotations
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import list_all_container_statuses
+from kube32_sim.kubelet.board.sparse_status import with_container_id
 from kube32_sim.kubelet.pods.restarts import compute_nth_backoff
 from kube32_sim.kubelet.restore.pods import StatusDialect, restore_containers, restore_progress
 from kube32_sim.kubelet.runtime.container_ids import WASM_ID_PREFIX
@@ -17,7 +18,7 @@ _DIALECT = StatusDialect(WASM_ID_PREFIX, lambda restart: compute_nth_backoff(res
 
 def restore_board_state(pod: JsonObject, now: float) -> PodState | None:
     """Rebuild a trimmed pod's state from its status, or return None if no kubelet has reported on the pod."""
-    state = restore_containers(pod, now, _DIALECT)
+    state = restore_containers(with_container_id(pod), now, _DIALECT)
     if state is None:
         return None
     state = restore_progress(pod, state)

@@ -9,7 +9,7 @@ from functools import lru_cache
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, format_rfc3339_micro, parse_time
-from kube32_sim.apimachinery.meta import get_annotations
+from kube32_sim.apimachinery.meta import find_condition, get_annotations
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import kube32
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, get_runs_as
@@ -21,6 +21,7 @@ from kube32_sim.kubelet.node import addresses
 from kube32_sim.kubelet.node_types import NodeType, detect_node_type
 from kube32_sim.version import PROVIDER
 
+EPOCH = "1970-01-01T00:00:00Z"
 RESOURCE_FIELDS = ("capacity", "allocatable")
 RESOURCE_ALIASES = {name: name.replace("esp32.io/", "esp.io/") for name in (*PERIPHERALS, PSRAM)}
 _OPTIONAL_RESOURCES = frozenset(
@@ -53,9 +54,13 @@ class NodeBuilder(ABC):
 
     Attributes:
         foreign_entries: The types of the conditions and addresses that only other kinds of node report.
+        reports_times: The conditions have timestamps.
+        reports_boot_id: A reboot is reported with a new boot ID, and an Event that names it.
     """
 
     foreign_entries: tuple[str, ...]
+    reports_times = True
+    reports_boot_id = True
 
     def __init__(self, node_type: NodeType) -> None:
         self.node_type = node_type
@@ -177,7 +182,8 @@ class NodeBuilder(ABC):
             **self.build_heartbeat_patch(free, node, now),
         }
         self.complete_status(status, name, node)
-        status["nodeInfo"] = _preserve_boot_id(status["nodeInfo"], node)
+        if self.reports_boot_id:
+            status["nodeInfo"] = _preserve_boot_id(status["nodeInfo"], node)
         return status
 
     def build_heartbeat_patch(self, free: Mapping[str, int], node: JsonObject | None, now: float) -> JsonObject:
@@ -194,21 +200,30 @@ class NodeBuilder(ABC):
                     "status": status,
                     "reason": reason,
                     "message": message,
-                    "lastHeartbeatTime": format_rfc3339(now),
-                    "lastTransitionTime": _get_transition_time(before.get(kind), status, now),
+                    **self._build_times(before.get(kind), status, now),
                 }
                 for kind, status, reason, message in self.list_conditions(free, node)
             ],
+        }
+
+    def _build_times(self, before: JsonObject | None, status: str, now: float) -> JsonObject:
+        if not self.reports_times:
+            # Remove what others have written, such as the time at which the node controller gave up on the node.
+            return {name: None for name in ("lastHeartbeatTime", "lastTransitionTime") if name in (before or ())}
+        return {
+            "lastHeartbeatTime": format_rfc3339(now),
+            "lastTransitionTime": _get_transition_time(before, status, now),
         }
 
     def get_last_report_time(self, node: JsonObject, free: Mapping[str, int]) -> str:
         """Return the Node's last heartbeat timestamp, or "" if it has none or its status is outdated.
 
         The status is outdated if reporting `free` as allocatable would change more than the heartbeat times.
+        A current status of a node that reports no times counts as written at `EPOCH`.
         """
         status = node.get("status") or {}
         conditions = status.get("conditions") or ()
-        timestamp = next((item.get("lastHeartbeatTime") for item in conditions if item.get("type") == "Ready"), None)
+        timestamp = find_condition(node, "Ready").get("lastHeartbeatTime") if self.reports_times else EPOCH
         if not timestamp or not self.build_usage_annotations(free).items() <= get_annotations(node).items():
             return ""
         expected = self.build_heartbeat_patch(free, node, parse_time(timestamp))

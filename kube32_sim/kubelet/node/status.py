@@ -18,7 +18,7 @@ from kube32_sim.apis.sim.annotations import NO_FAULT, NodeFault, get_node_fault,
 from kube32_sim.client import LEASES, NODES, Client, HeartbeatClient, WatchEvent
 from kube32_sim.client.runtime.controller import Emit, build_object_reference
 from kube32_sim.client.runtime.recorder import EventRecorder
-from kube32_sim.kubelet.node.objects import NodeBuilder, build_lease, build_lease_spec, derive_boot_id
+from kube32_sim.kubelet.node.objects import EPOCH, NodeBuilder, build_lease, build_lease_spec, derive_boot_id
 from kube32_sim.kubelet.retry import list_and_watch
 from kube32_sim.kubelet.state.node import NodeState, PowerState
 from kube32_sim.storage.interface import HeartbeatWriter
@@ -26,7 +26,6 @@ from kube32_sim.storage.objects import Heartbeat
 from kube32_sim.storage.skipped_writes import SkippedWrites
 
 COMPONENT = "kubelet"
-EPOCH = "1970-01-01T00:00:00Z"
 
 log = logging.getLogger(__name__)
 
@@ -83,6 +82,11 @@ class NodeStatusManager:
     def fault(self) -> NodeFault:
         """The fault in the Node's annotation, or `stopped` if another client has registered the node's name."""
         return self.state.fault
+
+    @property
+    def reports_times(self) -> bool:
+        """Whether the Node's conditions have timestamps."""
+        return self._builder.reports_times
 
     async def register(self, free: Amounts, *, may_create: bool) -> None:
         """Create the Node or adopt an existing one, and then renew its Lease.
@@ -162,7 +166,7 @@ class NodeStatusManager:
     def _build_full_status(self, free: Amounts, node: JsonObject, now: float) -> JsonObject:
         """Build a complete status patch, with the ID of a boot that has not been reported yet."""
         status = self._builder.build_full_status_patch(node, free, now)
-        if self.state.boot_id:
+        if self.state.boot_id and self._builder.reports_boot_id:
             status["nodeInfo"] = status.get("nodeInfo", {}) | {"bootID": self.state.boot_id}
         return status
 
@@ -309,6 +313,7 @@ class NodeStatusManager:
         self.state.boot_id = ""
         if boot:
             self.record("Normal", "Starting", "Starting kubelet.")
+        if boot and self._builder.reports_boot_id:
             self.record("Warning", "Rebooted", f"Node {self.name} has been rebooted, boot id: {boot}")
 
     def record(self, event_type: str, reason: str, message: str) -> None:
@@ -414,9 +419,8 @@ class NodeStatusManager:
         if node is None or self.state.reported is None or not self._heartbeats:
             return
         if text := self._builder.get_last_report_time(node, self.state.reported):
-            heartbeat = Heartbeat(
-                "lastHeartbeatTime", text, len(self._builder.list_conditions(self.state.reported, node))
-            )
+            conditions = self._builder.list_conditions(self.state.reported, node)
+            heartbeat = Heartbeat("lastHeartbeatTime", text, len(conditions) if self.reports_times else 0)
             version = node["metadata"]["resourceVersion"]
             self._node_heartbeat = self._heartbeats.heartbeat_writer(NODES, "", self.name, version, heartbeat)
 

@@ -120,6 +120,8 @@ def _explain(pod: JsonObject, status: JsonObject, runtime: ContainerRuntime) -> 
     known = runtime.find_record(pod) or PodRecord()
     container_id = status.get("containerID") or ""
     record = known.attempts.get(name)
+    if record is not None and not container_id and runtime.strict:  # A strict board reports no IDs.
+        container_id = record.attempt.container_id
     if record is not None and record.start_failure is not None:
         return ContainerExplanation(name, "Default", "its program cannot be started, here or on a real node")
     if record is not None and record.attempt.container_id == container_id:

@@ -20,13 +20,25 @@ from tests.support.documents import Page, blocks, run, user_environment
 from tests.support.servers import CLONE
 
 SUITE = """
-import pytest
+import logging
 from kubernetes import client, config
 
-@pytest.mark.parametrize("number", range(2))
-def test_nodes(kube32, number):
+def list_nodes(kube32, **options):
     with config.new_client_from_config(kube32.kubeconfig) as connection:
-        assert client.CoreV1Api(connection).list_node().items
+        return client.CoreV1Api(connection).list_node(**options)
+
+def test_portable(kube32):
+    assert b"esp32-node-01" in list_nodes(kube32, _preload_content=False).data
+
+def test_raises(kube32):
+    list_nodes(kube32)
+
+def test_only_logs_the_error(kube32):
+    try:
+        list_nodes(kube32)
+    except ValueError:
+        logging.exception("reconciling failed")
+    assert kube32.list("pods")
 """
 PRINTED = "esp32-node-01 schedulable\nesp32-node-02 cordoned\necho Running ready\ntypo Failed not ready\n"
 
@@ -283,13 +295,11 @@ def test_deletion_of_a_pod_waits_for_its_name_on_the_simulator(cluster, simulato
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("options", ["-W error", "-n 2 -W error::kube32_sim.testing.ApiWarning"])
-def test_summary_has_one_reminder_which_fails_no_test(tmp_path, options):
+def test_only_code_that_would_fail_on_a_board_fails_and_gets_the_remedy(tmp_path):
     [settings] = blocks(Page("docs/how-to/real-boards.md").text, "ini")
     (tmp_path / "pytest.ini").write_text(settings + "asyncio_default_fixture_loop_scope = function\n")
     (tmp_path / "test_nodes.py").write_text(SUITE)
-    command = f"cd && python -m pytest -q --basetemp=temp {options} test_nodes.py"
+    command = "cd && python -m pytest -q --basetemp=temp test_nodes.py || true"
     output = run(command, user_environment(tmp_path, tmp_path / "none"))
-    assert "2 passed" in output
-    assert "error" not in output
-    assert output.count("imageID") == 1
+    assert "2 failed, 1 passed in" in output
+    assert output.count("Pass _preload_content=False and parse the JSON") == 2

@@ -96,3 +96,9 @@ def get_claim_name(pod: JsonObject, volume: JsonObject) -> str:
     if "ephemeral" in volume:
         return f"{get_name(pod)}-{volume['name']}"
     return get_nested(volume, "persistentVolumeClaim.claimName") or ""
+
+
+def build_new_status(pod: JsonObject) -> JsonObject:
+    """Return the status with which a pod starts again from the beginning. Under `--strict`, it has no QoS class."""
+    qos_class = (pod.get("status") or {}).get("qosClass")
+    return {"phase": "Pending", "qosClass": qos_class} if qos_class else {"phase": "Pending"}

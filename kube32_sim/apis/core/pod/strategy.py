@@ -89,8 +89,8 @@ class PodStrategy(Strategy):
     def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         """Discard changes to the spec, owner references and deletion timestamp.
 
-        If the new status omits `qosClass` or an `observedGeneration`, the old value is preserved. A kubelet's report
-        on a victim of Kestrel that waits for another node is discarded as a whole, because it is about the earlier run.
+        A kubelet's report on a victim of Kestrel that waits for another node is discarded as a whole, because it is
+        about the earlier run.
         """
         reset_non_status_fields(obj, old, "ownerReferences", "deletionTimestamp")
         old_status = old.get("status", {})
@@ -98,7 +98,10 @@ class PodStrategy(Strategy):
         if is_report and not old["spec"].get("nodeName") and get_preemption(old):
             context.warn(["the status was ignored, because the pod was preempted and has left its node"])
             obj["status"] = deepcopy(old_status)
-        status = obj["status"]
+        self.keep_omitted_fields(obj["status"], old_status)
+
+    def keep_omitted_fields(self, status: JsonObject, old_status: JsonObject) -> None:
+        """Copy `qosClass` and each `observedGeneration` from the old status, if the new one omits them."""
         for field in ("qosClass", "observedGeneration"):
             if field in old_status and not status.get(field):
                 status[field] = old_status[field]

@@ -14,6 +14,7 @@ from kube32_sim.apimachinery.clock.virtual import EPOCH
 from kube32_sim.apimachinery.errors import ApiError, FieldError
 from kube32_sim.apimachinery.group_resources import CRD_KIND, SECRETS
 from kube32_sim.apimachinery.meta import (
+    find_condition,
     get_annotations,
     get_conditions,
     get_controller_of,
@@ -88,6 +89,9 @@ def find_start_time(state: ClusterState) -> float:
     """Return a Unix time just after the state was read. It depends only on the state, so previews are reproducible."""
     times = [pod["metadata"].get("creationTimestamp") or "" for pod in state.pods]
     times += [condition.get("lastHeartbeatTime") or "" for node in state.nodes for condition in get_conditions(node)]
+    # A board's conditions may have no heartbeat times, so look at what else has happened lately.
+    times += [find_condition(node, "Ready").get("lastTransitionTime") or "" for node in state.nodes]
+    times += [get_nested(pod, "status.startTime") or "" for pod in state.pods]
     return (parse_optional_time(max(times, default="")) or EPOCH) + 60.0
 
 

@@ -122,6 +122,7 @@ class ImportValidator:
         resource_type = self._get_type(api_version, kind)
         del value["apiVersion"], value["kind"]
         obj = self._decode(value, kind, resource_type)
+        resource_type.strategy.after_decode(obj, value)
         if resource_type.group_resource in workload_counts.COUNTS and value.get("status"):
             # Decoding has dropped the counts of 0 that kube32 writes.
             saved = (name for name in workload_counts.COUNTS[resource_type.group_resource] if name in value["status"])

@@ -110,21 +110,6 @@ async def test_put_of_a_node_status_without_metadata_gets_the_warning_and_keeps_
     assert response.json()["metadata"]["labels"] == node["metadata"]["labels"]
 
 
-@pytest.mark.parametrize(("cluster", "count"), [(True, 1), (False, 0)], indirect=["cluster"])
-async def test_python_client_is_reminded_once_when_it_reads_nodes_or_pods(api, caplog, count, monkeypatch):
-    # Once any test has used the kube32 fixture, the plugin would repeat the reminder in this run's summary.
-    monkeypatch.setattr("kube32_sim.features.strict.filter.reminder_log.handlers", [])
-    agent = "OpenAPI-Generator/33.1.0/python"
-    await api("GET", NODE, User_Agent="kubectl/v1.34.0")
-    await api("GET", "/api/v1/services", User_Agent=agent)
-    assert "imageID" not in caplog.text
-
-    for path in (NODE, "/api/v1/pods"):
-        await api("GET", path, User_Agent=agent)
-    assert caplog.text.count("imageID") == count
-    assert caplog.text.count('Watch("object")') == count
-
-
 @pytest.mark.parametrize("path", ["manifests", "examples/agent.yaml"])
 def test_shipped_manifests_get_no_warning(path, caplog):
     with Cluster(clock="virtual", firmware="0.1", strict=True) as cluster:

@@ -1,0 +1,107 @@
+"""Reduce a pod's status to the fields that a real board writes, for `--strict`. All functions are pure.
+
+Follows `src/kubelet/kubelet.cpp` of kube32, whose baseline and release 0.1.0 write the same fields.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_nested
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.sim.annotations import CONTAINER_ID
+from kube32_sim.kubelet.board.lifecycle import EXIT_START_ERROR
+from kube32_sim.kubelet.node import addresses
+from kube32_sim.kubelet.runtime.container_ids import WASM_ID_PREFIX, format_container_id
+from kube32_sim.kubelet.state.pod import STATUS_UNKNOWN, ContainerState, PodState
+from kube32_sim.kubelet.state.rejection import CAPABILITY_FAILURE, CONFIG_ERROR, IMAGE_ERROR
+
+_OMITTED_FIELDS = ("qosClass", "podIPs", "hostIPs", "observedGeneration")
+_OMITTED_CONDITION_FIELDS = ("lastTransitionTime", "lastProbeTime", "observedGeneration")
+_READINESS = ("Ready", "ContainersReady")
+_KUBELET_CONDITIONS = ("PodScheduled", "PodReadyToStartContainers", "Initialized", *_READINESS)
+
+
+def make_sparse(pod: JsonObject, state: PodState, full: JsonObject) -> JsonObject:
+    """Return a pod's full status as a real board would write it. None removes a field that `pod` has."""
+    status = full | dict.fromkeys(_OMITTED_FIELDS)
+    if not _has_run(state.containers[0]):
+        status["startTime"] = get_nested(pod, "status.startTime")  # It outlasts an eviction.
+    if containers := full.get("containerStatuses"):
+        status["containerStatuses"] = [_trim_container(container) for container in containers]
+    if state.failure is not None and state.failure.reason in (IMAGE_ERROR, CAPABILITY_FAILURE):
+        # A board writes no conditions here, so the scheduler's stays.
+        conditions = [each for each in get_conditions(pod) if each.get("type") not in _READINESS]
+    else:
+        omitted = set(_KUBELET_CONDITIONS).difference(_list_condition_types(state))
+        conditions = [
+            _omit(each, _OMITTED_CONDITION_FIELDS) if each.get("type") in _KUBELET_CONDITIONS else each
+            for each in full["conditions"]
+            if each.get("type") not in omitted
+        ]
+    status["conditions"] = conditions
+    return status
+
+
+def _has_run(container: ContainerState) -> bool:
+    if container.running is not None:
+        return True
+    ended = container.terminated or container.last_terminated
+    return ended is not None and ended.code != EXIT_START_ERROR and ended.reason != STATUS_UNKNOWN
+
+
+def _list_condition_types(state: PodState) -> tuple[str, ...]:
+    """Return the conditions of a board's report, which replaces all earlier ones."""
+    if state.failure is not None:
+        return ("Ready",)
+    if state.blocked is not None and state.blocked.reason != CONFIG_ERROR:
+        return "PodScheduled", *_READINESS
+    if state.containers[0].running is not None:
+        return "PodScheduled", "Initialized", *_READINESS
+    return _READINESS
+
+
+def _trim_container(full: JsonObject) -> JsonObject:
+    status = _omit(full, ("imageID", "containerID", "lastState"))
+    if ended := get_nested(full, "state.terminated"):
+        del status["image"]
+        status["state"] = {"terminated": _omit(ended, ("startedAt", "containerID"))}
+    if last := get_nested(full, "lastState.terminated"):
+        status["lastState"] = {"terminated": _omit(last, ("containerID",))}
+    return status
+
+
+def _omit(fields: JsonObject, names: Collection[str]) -> JsonObject:
+    return {name: value for name, value in fields.items() if name not in names}
+
+
+def build_id_annotation(pod: JsonObject, state: PodState, status: JsonObject) -> dict[str, str | None]:
+    """Return the change of annotations after which `with_container_id` finds the ID of a pod's running container.
+
+    After a restart, only that ID tells which ContainerBehavior the container follows. Most pods need no annotation.
+    """
+    attempt = state.containers[0].running
+    if attempt is None:
+        return {}
+    value = None if attempt.container_id == _derive_usual_id(pod, status) else attempt.container_id
+    return {} if value == get_annotations(pod).get(CONTAINER_ID) else {CONTAINER_ID: value}
+
+
+def with_container_id(pod: JsonObject) -> JsonObject:
+    """Return a pod whose status has the ID that a simulated board has left out of it, if there is one."""
+    status = pod.get("status") or {}
+    first, *others = status.get("containerStatuses") or [{}]
+    if first.get("containerID") or not get_nested(first, "state.running"):
+        return pod
+    container_id = get_annotations(pod).get(CONTAINER_ID) or _derive_usual_id(pod, status)
+    return {**pod, "status": {**status, "containerStatuses": [first | {"containerID": container_id}, *others]}}
+
+
+def _derive_usual_id(pod: JsonObject, status: JsonObject) -> str | None:
+    """Return the ID of a container without a behavior, or None if the address shows that a real board may run it."""
+    simulated_address = addresses.format_node_ip(addresses.compute_node_cidr_index(pod["spec"].get("nodeName", "")))
+    if status.get("hostIP") != simulated_address:
+        return None
+    container = status["containerStatuses"][0]
+    restarts = container.get("restartCount") or 0
+    return format_container_id(pod["metadata"]["uid"], container["name"], restarts, prefix=WASM_ID_PREFIX)
