@@ -32,10 +32,10 @@ def update_workload(profile: Profile, kind: str, run: Run) -> None:
         spec |= {"replicas": run.size, "volumeClaimTemplates": [{"metadata": {"name": "data"}, "spec": claim}]}
     nodes = run.size if kind == "DaemonSet" else count_nodes(run.size)
     with run.cluster(profile=profile, nodes=f"linux={nodes}") as kube32:
-        kube32.apply(build_workload(kind, build_template(), **spec))
+        kube32.apply(build_workload(kind, build_template(memory="64Mi"), **spec))
         kube32.wait_for(f"{kind}/app", "rollout", timeout="24h")
         with run.timed():
-            kube32.apply(build_workload(kind, build_template(image="app:2"), **spec))
+            kube32.apply(build_workload(kind, build_template(image="app:2", memory="64Mi"), **spec))
             kube32.wait_for(f"{kind}/app", "rollout", timeout="24h")
 
 
