@@ -433,7 +433,7 @@ class ClusterOperations:
                 f"cannot tell whether a client tried to create {reference}, because the body of a create has not "
                 "arrived; ask for the type instead of a name, or call clear_requests() after that request"
             )
-        requests = [each for each in request_log.list_requests() if is_in_scope(each) and name in ("", each.name)]
+        requests = list(filter(is_in_scope, request_log.list_by_name(name) if name else request_log.list_requests()))
         if not requests:
             # A test may check that its code did not create an object, but "pods/eviction" is not meant as one.
             may_be_unknown = verb == "create" and target is not None and not _is_subresource(reference, target)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections import deque
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import ExitStack
 from functools import partial
@@ -48,7 +49,7 @@ from kube32_sim.kubelet.runtime.explain import (
     list_unused_rules,
 )
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
-from kube32_sim.storage.objects import StoredObject
+from kube32_sim.storage.objects import Event, StoredObject
 
 if TYPE_CHECKING:
     from kube32_sim.apimachinery.clock.shared import SharedClock, SharedWait
@@ -182,6 +183,11 @@ class ConditionWaiter:
         # An object that lacks the labels must not count as deleted, so its name alone decides.
         self._labels = "" if target.name and self._keyword == "delete" else labels
         self._original_uids = {uid} if uid and self._keyword == "delete" else set()
+        self._selector = parse_label_selector(self._labels)
+        # A wait for a whole type keeps these between the reads of all its objects.
+        self._backlog: deque[tuple[str, str]] = deque()  # the namespaces and names that have yet to meet the condition
+        self._changed: dict[str, StoredObject] = {}  # since the last step
+        self._has_final_outcome = False
         if self._keyword == "rollout" and target.resource not in ROLLOUT_RESOURCES:
             raise UsageValueError(
                 f"{target.resource_type.plural} have no rollout: name a Deployment, DaemonSet or StatefulSet, "
@@ -223,8 +229,14 @@ class ConditionWaiter:
             if self._keyword in ("delete", "rollout") and not self._original_uids:
                 self._original_uids = {obj["metadata"]["uid"] for obj in await self._read(self._labels)}
             await engine.settle()
+            if not self._target.name and (self._keyword == "rollout" or self._target.resource in (PODS, JOBS)):
+                stack.callback(engine.store.subscribe(self._note_change, [self._target.resource_type.group_resource]))
             has_time_left = True
             while True:
+                is_overdue = not has_time_left or (timeout is None and pacer.held_seconds >= LOCAL_TIMEOUT)
+                if not is_overdue and not self._may_fail_early(may_others_act) and await self._find_unmet_object():
+                    has_time_left = await pacer.step()
+                    continue
                 objects = await self._fetch()
                 if self._keyword == "rollout" and (failure := await self._find_rollout_failure(objects)):
                     raise UsageTimeoutError(await self._format_failure(objects, f"failed, because {failure}"))
@@ -238,9 +250,39 @@ class ConditionWaiter:
                     message = await self._format_failure(objects, f"can no longer be met, because {outcome}")
                     elapsed = f"{format_duration(round(pacer.elapsed))} on the cluster's clock"
                     raise UsageTimeoutError(f"{message}\n  waited: {elapsed}; {_format_real_time(pacer)}")
-                if timeout is None and pacer.held_seconds >= LOCAL_TIMEOUT:
+                if is_overdue:
                     raise UsageTimeoutError(await self._format_timeout_message(objects, round(pacer.elapsed), pacer))
+                self._has_final_outcome = bool(outcome)
+                if not self._target.name:
+                    self._backlog = deque((obj["metadata"].get("namespace", ""), get_name(obj)) for obj in objects)
                 has_time_left = await pacer.step()
+
+    async def _find_unmet_object(self) -> bool:
+        """Return whether an object in the backlog still keeps the wait from ending.
+
+        One such object is enough, so a step need not read all the others. Only a read of all of them ends the wait.
+        """
+        while self._backlog:
+            obj = await self._get(*self._backlog[0], labels="" if self._keyword == "delete" else self._labels)
+            is_awaited = obj is not None and (self._keyword != "delete" or self._is_original(obj))
+            if is_awaited and not self._condition.is_met(obj):
+                return True
+            self._backlog.popleft()
+        return False
+
+    def _note_change(self, event: Event) -> None:
+        stored = event.stored
+        if self._target.namespace in ("", stored.namespace) and self._selector.matches(stored.labels):
+            self._changed[stored.key] = stored
+
+    def _may_fail_early(self, may_others_act: Callable[[], bool]) -> bool:
+        """Return whether an object may have failed for good, which need not be the first one in the backlog."""
+        changed = [stored.get_object() for stored in self._changed.values()]
+        self._changed.clear()
+        if self._keyword == "rollout":
+            return any(map(find_rollout_failure, changed))
+        self._has_final_outcome |= bool(self._describe_final_outcome(changed, self._condition.text))
+        return self._has_final_outcome and not may_others_act()
 
     async def _find_rollout_failure(self, objects: list[JsonObject]) -> str:
         if self._target.name and self._original_uids and not await self._read_originals():
@@ -253,20 +295,26 @@ class ConditionWaiter:
 
     async def _read_originals(self) -> list[JsonObject]:
         """Return the original objects that remain. A replaced one has been deleted, and a relabeled one has not."""
-        return [obj for obj in await self._read(labels="") if obj["metadata"]["uid"] in self._original_uids]
+        return [obj for obj in await self._read(labels="") if self._is_original(obj)]
+
+    def _is_original(self, obj: JsonObject) -> bool:
+        return obj["metadata"]["uid"] in self._original_uids
 
     async def _read(self, labels: str) -> list[JsonObject]:
         target = self._target
         if not target.name:
             return (await self._client.list(target.resource, target.namespace, label_selector=labels)).items
-        selector = parse_label_selector(labels)
+        obj = await self._get(target.namespace, target.name, labels=labels)
+        return [] if obj is None else [obj]
+
+    async def _get(self, namespace: str, name: str, *, labels: str) -> JsonObject | None:
         try:
-            obj = await self._client.get(target.resource, target.namespace, target.name)
+            obj = await self._client.get(self._target.resource, namespace, name)
         except ApiError as error:
             if error.code != 404:
                 raise
-            return []
-        return [obj] if selector.matches(get_labels(obj)) else []
+            return None
+        return obj if parse_label_selector(labels).matches(get_labels(obj)) else None
 
     def _is_met(self, objects: list[JsonObject]) -> bool:
         if not objects:
@@ -348,9 +396,8 @@ class ConditionWaiter:
         """Yield the hints for a wait that has found no object, the most decisive first."""
         store = self._engine.registry.store
         resource_type, namespace, name = self._target
-        selector = parse_label_selector(self._labels)
         everywhere = store.list(resource_type.group_resource) if resource_type.is_stored else ()
-        matching = (item for item in everywhere if name in ("", item.name) and selector.matches(item.labels))
+        matching = (item for item in everywhere if name in ("", item.name) and self._selector.matches(item.labels))
         if others := sorted({item.namespace for item in matching} - {namespace}):
             yield f'there is one in {format_noun_and_names("namespace", others)}; pass namespace="{others[0]}"'
         yield from list_unused_rules(self._engine.runtime)

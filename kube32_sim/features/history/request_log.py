@@ -101,6 +101,8 @@ class RequestLog:
         self._clock = clock
         self._names = names
         self._entries: deque[_Entry] = deque()
+        self._by_name: dict[str, dict[int, _Entry]] = {}  # and then by number
+        self._unnamed: dict[int, _Entry] = {}  # the creates whose body has not been recorded, by number
         self._body_bytes = 0
         self._warnings: dict[str, str] = {}  # the first warning with each key
         self._open_requests: dict[AbstractStreamWriter, _Entry] = {}
@@ -109,17 +111,22 @@ class RequestLog:
         """Return the requests that arrived after `count` had the value `after`."""
         return [entry.request for entry in self._entries if entry.number > after]
 
+    def list_by_name(self, name: str) -> list[ClientRequest]:
+        """Return the requests for the objects of any type that have this name."""
+        return [entry.request for _, entry in sorted(self._by_name.get(name, {}).items())]
+
     def list_arriving(self) -> list[ClientRequest]:
         """Return the requests whose body is late, but may still arrive."""
         return [entry.request for entry in self._open_requests.values() if entry.is_body_late]
 
     def list_unnamed(self) -> list[ClientRequest]:
         """Return the creates whose name is unknown, because their body has not arrived."""
-        late = (entry.request for entry in self._entries if entry.is_body_late)
-        return [request for request in late if request.verb == "create" and not request.name]
+        return [entry.request for entry in self._unnamed.values() if entry.is_body_late]
 
     def clear(self) -> None:
         self._entries.clear()
+        self._by_name.clear()
+        self._unnamed.clear()
         self._body_bytes = 0
         self.dropped.clear()
 
@@ -209,11 +216,26 @@ class RequestLog:
         )
         entry = _Entry(self.count, client_request)
         self._entries.append(entry)
+        self._index(entry)
+        if info.verb == "create" and not info.name:
+            self._unnamed[entry.number] = entry
         while len(self._entries) > MAX_REQUESTS or self._body_bytes > MAX_BODY_BYTES:
             oldest = self._entries.popleft()
+            self._unindex(oldest)
             self._body_bytes -= oldest.size
             self.dropped.add((oldest.request.verb, oldest.request.group, oldest.request.resource))
         return entry
+
+    def _index(self, entry: _Entry) -> None:
+        if entry.request.name:
+            self._by_name.setdefault(entry.request.name, {})[entry.number] = entry
+
+    def _unindex(self, entry: _Entry) -> None:
+        self._unnamed.pop(entry.number, None)
+        if name := entry.request.name:
+            del self._by_name[name][entry.number]
+            if not self._by_name[name]:
+                del self._by_name[name]
 
     async def _receive_body(self, entry: _Entry, request: BufferedRequest, info: RequestInfo, seconds: float) -> None:
         """Wait up to `seconds` for the rest of a request's body, and record the body if it is then complete."""
@@ -237,6 +259,8 @@ class RequestLog:
             self._names.add((info.group, info.plural), info.namespace, entry.request.name)
         if self._entries and entry.number >= self._entries[0].number:  # The log may have been cleared meanwhile.
             self._body_bytes += entry.size
+            self._unnamed.pop(entry.number, None)
+            self._index(entry)
 
     def _record_response(self, request: ClientRequest, response: web.StreamResponse) -> None:
         request.code = response.status
