@@ -1,13 +1,19 @@
-"""The interface through which the API server runs `exec` and `attach` in simulated containers."""
+"""The interface through which the API server serves `exec`, `attach` and `portforward` for simulated pods."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import asyncio
+from collections.abc import Awaitable, Callable, Sequence
 from typing import Protocol
 
 from kube32_sim.apimachinery.types import JsonObject
 
 KILLED_EXIT_CODE = 137  # of a command whose container exits
+SESSION_SUBRESOURCES = ("exec", "attach", "portforward")
+STREAM_SUBRESOURCES = ("log", *SESSION_SUBRESOURCES)
+
+Sender = Callable[[bytes], Awaitable[None]]
+"""Sends bytes to a client, and waits while the client is slow to read."""
 
 
 class ProcessStreams(Protocol):
@@ -58,11 +64,14 @@ class RemoteCommands(Protocol):
     def find_attempt(self, pod: JsonObject, container: str) -> tuple[int, float] | None:
         """Return the restart count and Unix start time of a container that is running, whatever its status says."""
 
-    def check_supported(self, pod: JsonObject, container: str, action: str) -> None:
-        """Raise ApiError if `action`, which is `exec` or `attach`, is not possible in a running container."""
+    def check_supported(self, pod: JsonObject, action: str) -> None:
+        """Raise ApiError if `action`, which is one of `SESSION_SUBRESOURCES`, is not possible in a pod."""
 
     async def exec(self, pod: JsonObject, container: str, command: Sequence[str], streams: ProcessStreams) -> int:
         """Run a command and return its exit code. Raise ApiError if it cannot start, or else RemoteCommandError."""
 
     async def forward_stdin(self, pod: JsonObject, container: str, streams: ProcessStreams) -> None:
         """Pass an attached client's input to the container's main process, until the input ends."""
+
+    async def forward_port(self, pod: JsonObject, port: int, reader: asyncio.StreamReader, send: Sender) -> None:
+        """Carry one connection until the pod closes it, or raise OSError. Unlike the others, this runs in real time."""

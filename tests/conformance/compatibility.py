@@ -215,8 +215,9 @@ gave the same results on version 1.0.0rc2.
 | lightkube, end-to-end | 22 of 22 | An answer to `exec`, and a pod in `kube-system` |
 | kr8s 0.20.15 | 272 of 295 | The same, TLS, and a plugin that keeps pytest-kind from creating a cluster |
 
-Of the 23 kr8s tests that did not pass, nine need port forwarding, which is not simulated. Another ten need kind's
-credentials, and pass if you use [`--kube32-kind`](../how-to/kind.md) instead.
+Of the 23 kr8s tests that did not pass, nine needed port forwarding, which that run lacked. Its port-forwarding tests
+pass with a behavior for nginx. Another ten need kind's credentials, and pass if you use
+[`--kube32-kind`](../how-to/kind.md) instead.
 
 ## Served resources
 

@@ -33,7 +33,6 @@ def _pod_subresource(subresource: str, description: str) -> UnsupportedRequest:
 
 
 UNSUPPORTED_REQUESTS = (
-    _pod_subresource("portforward", "`kubectl port-forward`"),
     _pod_subresource("proxy", "Proxying to a pod"),
     UnsupportedRequest(
         "Proxying to a Service",

@@ -20,12 +20,13 @@ from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apis.cel.environment import Environment
 from kube32_sim.apis.cel.messages import CompileError
 from kube32_sim.apis.cel.types import DYN
-from kube32_sim.apiserver.endpoints import bodies
+from kube32_sim.apiserver.endpoints import bodies, spdy
 from kube32_sim.apiserver.endpoints.apply_configuration import ApplyConfiguration
 from kube32_sim.apiserver.endpoints.patch import Patcher
 from kube32_sim.apiserver.filters.inflight import parse_timeout
 from kube32_sim.apiserver.registry.lists import decode_continue_token
 from tests.support.fuzzing import protobuf_bodies
+from tests.support.spdy import SpdyClient
 
 TABLE = build_builtin_table()
 POD = next(entry for entry in TABLE if entry.kind == "Pod" and entry.plural == "pods")
@@ -106,9 +107,10 @@ DECODERS: dict[str, Callable[[bytes], object]] = {
     "continue": lambda data: decode_continue_token(to_text(data)),
     "managed-fields": lambda data: fieldset.parse_fields_v1(jsontext.loads(data)),
     "pattern": lambda data: compile_matcher(to_text(data))("aaaa"),
+    "spdy": lambda data: list(spdy.Codec().decode(data)),
     "expression": lambda data: ENVIRONMENT.check(to_text(data)),
 }
-EXPECTED_ERRORS = (ApiError, jsontext.JsonError, yamltext.YamlError, PatternError, CompileError)
+EXPECTED_ERRORS = (ApiError, jsontext.JsonError, yamltext.YamlError, PatternError, CompileError, spdy.ProtocolError)
 EXTRA_ERRORS: dict[str, tuple[type[Exception], ...]] = {"duration": (ValueError,), "time": (ValueError,)}
 
 _POD = json.dumps({"apiVersion": "v1", "kind": "Pod", **CURRENT}).encode()
@@ -134,6 +136,7 @@ _CEL = (
     b"? [1, 2u, 1.5].map(x, x * 2)[0] : {'a': b'x'}"
 )
 SEEDS: dict[str, list[bytes]] = {
+    "spdy": [SpdyClient().open_connection(1, 80) + spdy.Data(3, b"GET", True).encode() + spdy.Ping(1).encode()],
     **{name: [_POD, _DUPLICATE_KEYS] for name in ("json", "json-exact", "body-json", "patch-merge")},
     **{name: [_YAML, _POD, b"a: &a [1, 2]\nb: [*a, *a]\n"] for name in ("yaml", "body-yaml", "apply")},
     "body-protobuf": [data for kind, data in protobuf_bodies() if kind == "Pod"] or [b"k8s\0"],

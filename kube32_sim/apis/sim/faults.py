@@ -119,7 +119,7 @@ def _build_effect_schemas() -> dict[str, JsonObject]:
         },
     )
     watch = describe_object(
-        "A disruption of an established watch. If match.resources names pods/log, pods/exec or pods/attach, `after` "
+        "A disruption of an established watch. If match.resources names pods/log or a session like pods/exec, `after` "
         "and `silence` with the ending Close or Reset also apply to a followed log or a session.",
         {
             "afterEvents": describe_integer("End the watch after this many events, excluding bookmarks."),

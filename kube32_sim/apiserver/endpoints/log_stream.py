@@ -12,6 +12,7 @@ from aiohttp import HttpVersion11, web
 from kube32_sim.apimachinery.group_resources import NODES
 from kube32_sim.apimachinery.options import parse_log_options
 from kube32_sim.apimachinery.serializer.negotiation import TEXT_CONTENT_TYPE
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.annotations import get_node_fault
 from kube32_sim.apiserver.endpoints import websockets
 from kube32_sim.apiserver.endpoints.request_context import RequestContext
@@ -65,11 +66,11 @@ async def serve_log(
     return response
 
 
-def watch_attempt(
+def watch_pod(
     registry: Registry,
     broadcaster: WatchBroadcaster,
     context: RequestContext,
-    run: AttemptIdentity,
+    is_over: Callable[[JsonObject], bool],
     *,
     on_end: Callable[[], None],
     on_lost: Callable[[], None],
@@ -81,7 +82,7 @@ def watch_attempt(
     Each callback may be called more than once.
 
     Args:
-        on_end: The pod was deleted, or its status no longer shows `run`.
+        on_end: The pod was deleted, or `is_over` is true for it.
         on_lost: The pod of an unreachable node has ended. On a Linux node, it is enough that the pod is marked as not
             ready, which is about when a real API server gives up on its connection to the kubelet.
         on_reachable: Output that was held back can now be sent.
@@ -102,7 +103,7 @@ def watch_attempt(
             if stored.revision <= read_at:
                 continue
             pod = stored.get_object()
-            if has_ended := kind == "DELETED" or logs.has_run_ended(pod, run):
+            if has_ended := kind == "DELETED" or is_over(pod):
                 on_end()
             if (
                 context.is_cut_off
@@ -194,11 +195,11 @@ class LogStream:
                 return
             self._append(chunk)
 
-        stop_watching = watch_attempt(
+        stop_watching = watch_pod(
             registry,
             broadcaster,
             self._context,
-            run,
+            lambda pod: logs.has_run_ended(pod, run),
             on_end=self._on_exit,
             on_lost=self.end,
             on_reachable=self._wake.set,

@@ -17,7 +17,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.tasks import resolve_future
 from kube32_sim.apiserver.endpoints import websockets
 from kube32_sim.apiserver.endpoints.channels import ChannelConnection, StreamOptions
-from kube32_sim.apiserver.endpoints.log_stream import watch_attempt
+from kube32_sim.apiserver.endpoints.log_stream import watch_pod
 from kube32_sim.apiserver.endpoints.request_context import RequestContext
 from kube32_sim.apiserver.endpoints.watch import StreamTracker
 from kube32_sim.apiserver.registry import connections, logs
@@ -51,11 +51,11 @@ class RemoteCommandHandler:
         connection = ChannelConnection(context, options, self._registry.clock, self._streams)
         session = _Session(self._registry, self._commands, connection, pod, run)
         # Nothing is awaited between reading the pod and watching it, or the container's exit could be missed.
-        stop_watching = watch_attempt(
+        stop_watching = watch_pod(
             self._registry,
             self._broadcaster,
             context,
-            run,
+            lambda current: logs.has_run_ended(current, run),
             on_end=session.on_container_exit,
             on_lost=session.end,
             on_reachable=connection.flush,
@@ -98,7 +98,7 @@ class RemoteCommandHandler:
             run = AttemptIdentity(pod["metadata"]["uid"], container, attempt[0], format_rfc3339(attempt[1]))
         connections.check_node_reachable(self._registry, pod["spec"]["nodeName"])
         if run is not None:
-            self._commands.check_supported(pod, container, action)
+            self._commands.check_supported(pod, action)
         if hdrs.UPGRADE not in context.request.headers:
             raise errors.bad_request("Upgrade request required")
         if not (options.stdin or options.stdout or options.stderr):

@@ -78,6 +78,7 @@ class ResourceHandler:
         self._codec = VersioningCodec(registry.table)
         self._strict_codec = VersioningCodec(registry.table, omits_managed_fields=True)
         self.streams = streams
+        self._commands = commands
         self._remote_command_handler = RemoteCommandHandler(registry, broadcaster, streams, commands)
         self._node_storage_handler = NodeStorageHandler(registry)
         self._verbs: dict[str, Callable[[RequestContext], Awaitable[web.StreamResponse]]] = {
@@ -455,12 +456,15 @@ class ResourceHandler:
             await connections.admit(self._registry, context.to_write_request(), context.query)
             if name in ("exec", "attach"):
                 return await self._remote_command_handler(context)
+            if name == "portforward":
+                from kube32_sim.apiserver.endpoints.port_forward import serve_port_forward
+
+                return await serve_port_forward(
+                    context, self._registry, self._broadcaster, self.streams, self._commands
+                )
             if self._node_storage_handler.serves(context):
                 return await self._node_storage_handler(context)
-            error = await connections.build_connect_error(self._registry, context.to_write_request())
-            # kr8s retries a port forward forever, and never shows the error.
-            self.streams.rejections.log_limit(name, error.message)
-            raise error
+            raise await connections.build_proxy_error(self._registry, context.to_write_request())
         context.accepted = negotiation.negotiate(accept, context.resource_type, table=name in ("status", "scale"))
         if name == "scale":
             return await self._handle_scale(context)

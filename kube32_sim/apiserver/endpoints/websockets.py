@@ -1,4 +1,4 @@
-"""Upgrade watch, log, exec and attach requests to WebSockets.
+"""Upgrade watch, log, exec, attach and portforward requests to WebSockets.
 
 aiohttp performs the handshake and reads the client's messages. Outgoing messages are framed by
 `responses.encode_websocket_message`, so that a watch event is encoded once for all watchers.

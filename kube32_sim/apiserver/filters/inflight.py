@@ -16,6 +16,7 @@ from aiohttp import web
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.paths import Endpoint, Query, RequestTarget
+from kube32_sim.apimachinery.remote_command import STREAM_SUBRESOURCES
 from kube32_sim.apimachinery.util.durations import parse_go_duration
 from kube32_sim.apimachinery.util.throttle import WriteThrottle
 from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext, read_body
@@ -266,6 +267,6 @@ def parse_timeout(query: Query) -> float:
 
 def is_long_running(endpoint: Endpoint, target: RequestTarget) -> bool:
     """Return whether a request is exempt from the timeout and concurrency limits."""
-    if endpoint.verb == "watch" or endpoint.subresource in ("log", "exec", "attach"):
+    if endpoint.verb == "watch" or endpoint.subresource in STREAM_SUBRESOURCES:
         return True
     return endpoint.subresource == "advance" and not target.resource_type.is_stored

@@ -11,7 +11,7 @@ from kube32_sim.apimachinery.util.metrics import REQUEST_BUCKETS, Histogram
 _LabelPairs = tuple[tuple[str, str], ...]
 _VERB_LABELS = {"create": "POST", "update": "PUT"}  # other verbs are simply uppercased
 _NON_RESOURCE_ROUTES = frozenset(("health", "version", "metrics", "openapi", "discovery"))
-_STREAMING_SUBRESOURCES = frozenset(("log", "exec", "attach"))  # like watches, excluded from latency histograms
+_STREAMING_SUBRESOURCES = frozenset(("log", "exec", "attach", "portforward"))  # excluded from latency histograms
 
 
 class _Series:

@@ -1,4 +1,4 @@
-"""Admit CONNECT requests. Validate portforward and proxy requests, then reject them because pods have no network."""
+"""Admit CONNECT requests. Validate proxy requests, then reject them because pods have no network."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def _build_connect_options(kind: str, query: Query) -> JsonObject:
     first = {name: values[0] for name, values in query.items() if values}
     options: JsonObject = {name: True for name in _STREAM_FLAGS if parse_bool_param(query.get(name))}
     if kind == "PodPortForwardOptions":
-        ports = [_parse_port(port) for values in query.get("ports", ()) for port in values.split(",")]
+        ports = parse_ports(query)
         return {"ports": ports} if ports else {}
     for name in ("container", "path"):
         if first.get(name):
@@ -39,6 +39,11 @@ def _build_connect_options(kind: str, query: Query) -> JsonObject:
     if query.get("command"):
         options["command"] = list(query["command"])
     return options
+
+
+def parse_ports(query: Query) -> list[int]:
+    """Return the ports that a portforward request names."""
+    return [_parse_port(port) for values in query.get("ports", ()) for port in values.split(",")]
 
 
 def _parse_port(text: str) -> int:
@@ -51,33 +56,22 @@ def _parse_port(text: str) -> int:
     )
 
 
-async def build_connect_error(registry: Registry, request: WriteRequest) -> errors.ApiError:
-    """Validate a portforward or proxy request and return the 501 error that rejects it.
+async def build_proxy_error(registry: Registry, request: WriteRequest) -> errors.ApiError:
+    """Validate a proxy request and return the 501 error that rejects it.
 
     Raises:
         ApiError: Upstream would also reject the request, for example because the pod does not exist.
     """
-    action = request.subresource
-    port = ""
-    if action == "proxy":
-        name, port = _split_proxy_target(request)
-        request = request._replace(name=name)
+    name, port = _split_proxy_target(request)
+    request = request._replace(name=name)
     if request.resource_type.kind == "Service":
         await _check_service(registry, request, port)
     else:
         obj = registry.get(request).get_object()
-        if request.resource_type.kind == "Pod":
-            _check_pod(registry, obj, request)
+        if request.resource_type.kind == "Pod" and not _is_reachable(obj):
+            raise errors.bad_request("address not allowed")
     target = f"{request.resource_type.kind.lower()} {request.name}"
-    remedy = "; to reach its server, run the pod as a local program" if action == "portforward" else ""
-    return errors.not_implemented(f"{action} is not supported: {target} is simulated and has no network{remedy}")
-
-
-def _check_pod(registry: Registry, pod: JsonObject, request: WriteRequest) -> None:
-    if request.subresource == "portforward":
-        check_node_assigned(registry, pod)
-    elif not _is_reachable(pod):
-        raise errors.bad_request("address not allowed")
+    return errors.not_implemented(f"proxy is not supported: {target} is simulated and has no network")
 
 
 def check_node_assigned(registry: Registry, pod: JsonObject) -> None:

@@ -7,6 +7,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from kube32_sim.apimachinery.paths import Endpoint, RequestInfo, RequestTarget
+from kube32_sim.apimachinery.remote_command import STREAM_SUBRESOURCES
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext
 from kube32_sim.features.faults.resource import ActiveScenario, FaultScenarioResource
@@ -32,7 +33,7 @@ class FaultMiddleware:
         return inject_into_open_streams(scenario, rules, self._store, self._open_streams)
 
     def wrap(self, handler: HandlerFunc, endpoint: Endpoint, target: RequestTarget) -> HandlerFunc:
-        if endpoint.verb == "watch" or endpoint.subresource in ("log", "exec", "attach"):
+        if endpoint.verb == "watch" or endpoint.subresource in STREAM_SUBRESOURCES:
             handler = partial(self._track_stream, handler)
 
         # Not a coroutine function, so that requests pay for no extra coroutine while no scenario is active.

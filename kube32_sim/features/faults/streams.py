@@ -1,4 +1,4 @@
-"""Disrupt established watches, followed logs, and exec and attach sessions."""
+"""Disrupt established watches, followed logs, and exec, attach and portforward sessions."""
 
 from __future__ import annotations
 

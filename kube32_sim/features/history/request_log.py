@@ -19,6 +19,7 @@ from kube32_sim.apimachinery import paths
 from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.paths import RequestInfo
+from kube32_sim.apimachinery.remote_command import STREAM_SUBRESOURCES
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.serializer import field_validation, jsontext, negotiation, yamltext
 from kube32_sim.apimachinery.util.warning_headers import parse_warning_headers
@@ -159,7 +160,7 @@ class RequestLog:
             return await handler(request)
 
         entry = self._append(request, info)
-        is_stream = info.verb == "watch" or info.subresource in ("log", "exec", "attach")
+        is_stream = info.verb == "watch" or info.subresource in STREAM_SUBRESOURCES
         # Leader election and external kubelets renew Leases forever, whether or not they have work to do.
         is_activity = info.plural != "leases"
         is_awaited = is_activity and not is_stream

@@ -20,6 +20,7 @@ from aiohttp import hdrs, web
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.group_resources import ENDPOINT_SLICES, ENDPOINTS, EVENTS, LEASES, NODES
 from kube32_sim.apimachinery.paths import Endpoint, RequestTarget
+from kube32_sim.apimachinery.remote_command import SESSION_SUBRESOURCES, STREAM_SUBRESOURCES
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.metrics import stopwatch
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE
@@ -154,7 +155,7 @@ class ClientActivity:
         return poll.revision < self.revisions[poll.subject]
 
     def wrap(self, handler: HandlerFunc, endpoint: Endpoint, target: RequestTarget) -> HandlerFunc:
-        if endpoint.verb == "watch" or endpoint.subresource in ("attach", "exec", "log"):
+        if endpoint.verb == "watch" or endpoint.subresource in STREAM_SUBRESOURCES:
             return partial(self._handle, handler)
         return lambda context, accept: (
             handler(context, accept) if self._is_dormant else self._handle(handler, context, accept)
@@ -170,7 +171,7 @@ class ClientActivity:
         info = context.info
         if not _is_from_program(context):
             return await handler(context, accept)
-        is_session = info.subresource in ("exec", "attach")
+        is_session = info.subresource in SESSION_SUBRESOURCES
         if info.verb not in READ_VERBS and not is_session:
             return await self._handle_write(handler, context, accept)
         is_followed = context.query.get("follow", ("0",))[0].lower() not in ("0", "false")

@@ -1,14 +1,15 @@
-"""Answer `exec` and `attach` for the containers of a cluster's own kubelets."""
+"""Answer `exec`, `attach` and `portforward` for the pods of a cluster's own kubelets."""
 
 from __future__ import annotations
 
+import asyncio
 import logging
 import shlex
 from collections.abc import Sequence
 from copy import deepcopy
 
 from kube32_sim.apimachinery import errors
-from kube32_sim.apimachinery.remote_command import KILLED_EXIT_CODE, ProcessStreams, RemoteCommandError
+from kube32_sim.apimachinery.remote_command import KILLED_EXIT_CODE, ProcessStreams, RemoteCommandError, Sender
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.kubelet.runtime import sources, unsimulated
 from kube32_sim.kubelet.runtime.attempt import AttemptRuntime
@@ -16,6 +17,7 @@ from kube32_sim.kubelet.runtime.exec_functions import ExecFunction, ExecFunction
 from kube32_sim.kubelet.runtime.explain import explain_containers
 from kube32_sim.kubelet.runtime.interface import find_container
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
+from kube32_sim.kubelet.runtime.port_forward import forward_port
 
 log = logging.getLogger(__name__)
 
@@ -36,7 +38,7 @@ class ContainerExecutor:
         running = self._find_running(pod, container)
         return None if running is None else (running.record.attempt.restart_count, running.record.attempt.started_at)
 
-    def check_supported(self, pod: JsonObject, container: str, action: str) -> None:
+    def check_supported(self, pod: JsonObject, action: str) -> None:
         if pod["metadata"]["uid"] not in self._runtime.pods:
             raise errors.not_implemented(
                 f"{action} is not supported: this server does not simulate the node {pod['spec']['nodeName']}; "
@@ -97,6 +99,9 @@ class ContainerExecutor:
         if self._function_error is not None:
             self._function_error.add_note("raised by the function that was passed to on_exec")
             raise self._function_error
+
+    async def forward_port(self, pod: JsonObject, port: int, reader: asyncio.StreamReader, send: Sender) -> None:
+        await forward_port(self._runtime, pod, port, reader, send)
 
     async def forward_stdin(self, pod: JsonObject, container: str, streams: ProcessStreams) -> None:
         # If the container's command is not run, say so. Otherwise, `kubectl run -i` would print nothing and succeed.

@@ -199,3 +199,16 @@ def test_plain_wait_of_helm_4_works_on_boards(helm_on_boards):
     result = helm_on_boards.run("install", "web", "./web", *WAIT_FLAGS)
     assert result.returncode == 0, result.stderr
     assert "ReplicaSet" not in result.stderr
+
+
+@pytest.mark.parametrize(("replicas", "phase"), [(0, "Failed"), (1, "Succeeded")])
+def test_helm_test_of_a_new_chart_needs_a_ready_pod(tmp_path, replicas, phase):
+    with Cluster(profile="kubernetes", kubeconfig=tmp_path / "kubeconfig"):
+        helm = Helm(programs.HELM[4].path(), 4, tmp_path / "kubeconfig", tmp_path, "default")
+        helm.run_without_warnings("create", str(tmp_path / "web"))
+        helm.run_without_warnings(
+            "install", "web", str(tmp_path / "web"), f"--set=replicaCount={replicas}", *WAIT_FLAGS
+        )
+        result = helm.run("test", "web")
+        assert f"Phase:          {phase}" in result.stdout
+        assert (result.returncode == 0) == (phase == "Succeeded")

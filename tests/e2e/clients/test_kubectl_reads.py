@@ -247,12 +247,6 @@ def test_logs_and_events_are_available_for_running_pod(kubectl):
         assert "Scheduled" in kubectl("events", "--for", "pod/blinky")
 
 
-def test_port_forward_fails_with_a_reason(kubectl):
-    start_pod(kubectl, LINUX_POD)
-    reason = "portforward is not supported: pod blinky is simulated and has no network"
-    assert reason in kubectl.fails("port-forward", "pod/blinky", ":80")
-
-
 def test_top_lists_pods_and_nodes(kubectl):
     start_pod(kubectl, LINUX_POD)
     assert [row["NAME"] for row in rows(kubectl("top", "pods"))] == ["blinky"]

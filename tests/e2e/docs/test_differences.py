@@ -41,8 +41,7 @@ def test_pods_run_without_volumes_images_or_probes(http: Http, namespace: str, k
         ),
     )
     kubectl("wait", "--for=condition=Ready", "pod/unsatisfiable")
-    for subresource in ("proxy", "portforward"):
-        assert http.request("GET", f"{pods}/unsatisfiable/{subresource}")[0] == 501
+    assert http.request("GET", f"{pods}/unsatisfiable/proxy")[0] == 501
 
 
 def test_endpoint_slice_writes_are_rejected(http: Http, namespace: str) -> None:

@@ -33,7 +33,6 @@ CASES = [
     ("debug busy -q --profile=general --image=busybox", "no ephemeral ones", ""),
     ("debug idle -qi --attach=false --profile=general --image=busybox --copy-to=copy", "debug that one with -c c", ""),
     ("debug node/{node} -q --profile=general --image=busybox", "43Ki free", ""),
-    ("port-forward idle :80", "local program", "local program"),
 ]
 
 

@@ -154,11 +154,6 @@ def test_logs_follow_ends_when_pod_is_deleted(kubectl):
     assert lines.seen == ["LED on", "LED off"]
 
 
-def test_port_forward_is_rejected(kubectl):
-    start_pod(kubectl)
-    assert "portforward is not supported: pod blinky is simulated" in kubectl.fails("port-forward", "pod/blinky", ":80")
-
-
 @pytest.mark.slow
 def test_get_events_lists_pod_lifecycle_events(kubectl):
     start_pod(kubectl)

@@ -69,14 +69,11 @@ SPECS: dict[str, JsonObject] = {
     "one": {},
     "two": {"containers": [{"name": name, "image": "i"} for name in ("a", "b")]},
 }
-NO_HOST = "pod one does not have a host assigned"
 
 
 @pytest.mark.parametrize(
     ("name", "subresource", "message"),
     [
-        ("one", "portforward", NO_HOST),
-        ("two", "portforward", "pod two does not have a host assigned"),
         ("one", "proxy", "address not allowed"),
         ("http:one:80", "proxy", "address not allowed"),
         ("ftp:one:80", "proxy", 'invalid pod request "ftp:one:80"'),
@@ -87,7 +84,7 @@ async def test_invalid_pod_connection_returns_400(cluster: Engine, name: str, su
     for object_name, spec in SPECS.items():
         await cluster.client.create(PODS, "default", pod(object_name, spec=spec))
     with pytest.raises(ApiError) as caught:
-        await connections.build_connect_error(cluster.registry, write_request(cluster, PODS, name, subresource))
+        await connections.build_proxy_error(cluster.registry, write_request(cluster, PODS, name, subresource))
     assert (caught.value.code, caught.value.message) == (400, message)
 
 
@@ -112,7 +109,7 @@ async def test_service_proxy_resolves_target_before_returning_501(
         await client.create(SERVICES, "default", {"metadata": {"name": object_name}, "spec": {"ports": [{"port": 80}]}})
     await client.create(ENDPOINTS, "default", {"metadata": {"name": "s"}})
     try:
-        error = await connections.build_connect_error(cluster.registry, write_request(cluster, SERVICES, name, "proxy"))
+        error = await connections.build_proxy_error(cluster.registry, write_request(cluster, SERVICES, name, "proxy"))
     except ApiError as raised:
         error = raised
     assert (error.code, error.message) == (code, message)
@@ -120,13 +117,10 @@ async def test_service_proxy_resolves_target_before_returning_501(
 
 async def test_valid_pod_connection_returns_501(cluster: Engine) -> None:
     await cluster.client.create(PODS, "default", pod("p", spec={"nodeName": "n"}))
-    with pytest.raises(ApiError, match=r'^pods "n" not found$'):
-        await connections.build_connect_error(cluster.registry, write_request(cluster, PODS, "p", "portforward"))
     await cluster.client.create(NODES, "", node("n"))
     await patch_pod_status(cluster, "p", podIP="10.0.0.1", podIPs=[{"ip": "10.0.0.1"}])
-    for subresource in ("portforward", "proxy"):
-        error = await connections.build_connect_error(cluster.registry, write_request(cluster, PODS, "p", subresource))
-        assert (error.code, error.reason) == (501, "NotImplemented"), subresource
+    error = await connections.build_proxy_error(cluster.registry, write_request(cluster, PODS, "p", "proxy"))
+    assert (error.code, error.reason) == (501, "NotImplemented")
 
 
 async def test_proxy_rejects_pod_with_special_address(cluster: Engine) -> None:
@@ -134,7 +128,7 @@ async def test_proxy_rejects_pod_with_special_address(cluster: Engine) -> None:
     for address in ("127.0.0.1", "169.254.0.1", "224.0.0.1", "0.0.0.0"):
         await patch_pod_status(cluster, "p", podIP=address, podIPs=[{"ip": address}])
         with pytest.raises(ApiError, match="address not allowed"):
-            await connections.build_connect_error(cluster.registry, write_request(cluster, PODS, "p", "proxy"))
+            await connections.build_proxy_error(cluster.registry, write_request(cluster, PODS, "p", "proxy"))
 
 
 async def test_legacy_bindings_resource_binds_pod(bare: Engine, wire: RawConnection) -> None:

@@ -357,13 +357,6 @@ async def test_attach_shows_only_new_output_of_other_containers(cluster, http) -
         assert await read_output(socket) == Output(b"b\n", b"", SUCCESS)
 
 
-async def test_rejected_port_forward_is_logged_once(cluster, caplog) -> None:
-    for _ in range(2):
-        code, message = await get_error(cluster, "/api/v1/namespaces/default/pods/p/portforward?ports=80")
-    assert code == 501
-    assert caplog.text.count(message) == 1
-
-
 async def test_input_is_not_lost_if_the_client_disconnects_after_sending_it(cluster, http) -> None:
     data = bytes(range(256)) * 1024
     path = build_path("sh", "-c", "wc -c > /tmp/size", stdin=True)

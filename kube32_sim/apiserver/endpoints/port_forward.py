@@ -1,0 +1,296 @@
+"""Serve `portforward` over a WebSocket. `RemoteCommands` connects to the pod.
+
+kubectl tunnels SPDY, and opens two streams for each connection. Other clients name their ports in the query, and get
+one connection to each. Follows `pkg/cri/streaming/portforward` in k8s.io/kubelet of Kubernetes 1.34.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from abc import ABC, abstractmethod
+from collections.abc import Sequence
+from contextlib import suppress
+from functools import partial
+
+from aiohttp import WSCloseCode, WSMsgType, hdrs, web
+
+from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.meta import get_name
+from kube32_sim.apimachinery.remote_command import RemoteCommands
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.tasks import cancel_and_wait
+from kube32_sim.apis.core.pod.state import is_finished
+from kube32_sim.apiserver.endpoints import spdy, websockets
+from kube32_sim.apiserver.endpoints.log_stream import watch_pod
+from kube32_sim.apiserver.endpoints.request_context import RequestContext
+from kube32_sim.apiserver.endpoints.spdy import ProtocolError
+from kube32_sim.apiserver.endpoints.watch import StreamTracker
+from kube32_sim.apiserver.registry import connections
+from kube32_sim.apiserver.registry.registry import Registry
+from kube32_sim.storage.watch import WatchBroadcaster
+
+TUNNEL_PROTOCOL = "SPDY/3.1+portforward.k8s.io"
+PROTOCOLS = (TUNNEL_PROTOCOL, "v4.channel.k8s.io")
+MAX_PORTS = 128  # Each port takes two channels, and one byte names the channel.
+MAX_CONNECTIONS = 1000  # in one tunnel, at the same time
+WEBSOCKET_REQUIRED = (
+    "the simulator forwards ports only over WebSockets, not SPDY: use kubectl 1.31 or newer, or in client-go, "
+    "portforward.NewSPDYOverWebsocketDialer"
+)
+
+
+async def serve_port_forward(
+    context: RequestContext,
+    registry: Registry,
+    broadcaster: WatchBroadcaster,
+    streams: StreamTracker,
+    commands: RemoteCommands,
+) -> web.StreamResponse:
+    """Answer a request for a pod's `portforward` subresource, which must have passed admission."""
+    pod = registry.get(context.to_write_request()).get_object()
+    context.observed_revision = registry.store.revision
+    connections.check_node_assigned(registry, pod)
+    node = pod["spec"]["nodeName"]
+    connections.check_node_reachable(registry, node)
+    if is_finished(pod):
+        raise errors.bad_request(f"pod {get_name(pod)} is not running: its phase is {pod['status']['phase']}")
+    try:
+        commands.check_supported(pod, "portforward")
+    except errors.ApiError as error:
+        streams.rejections.log_limit("portforward", error.message)  # kr8s retries forever, and never shows the error.
+        raise
+    # This is checked last, because kubectl retries a rejected WebSocket with SPDY and shows only the second error.
+    if not websockets.is_upgrade(context.request):
+        is_spdy = hdrs.UPGRADE in context.request.headers
+        raise errors.bad_request(WEBSOCKET_REQUIRED if is_spdy else "Upgrade request required")
+    protocol = websockets.select_protocol(context.request, PROTOCOLS)
+    streams.admit()
+    forward = (_Tunnel if protocol == TUNNEL_PROTOCOL else _Channels)(context, protocol, registry, commands, pod)
+    stop_watching = watch_pod(
+        registry,
+        broadcaster,
+        context,
+        lambda current: is_finished(current) or current["spec"].get("nodeName") != node,  # kube32 moves evicted pods.
+        on_end=forward.end,
+        on_lost=forward.end,
+        on_reachable=forward.reachable.set,
+    )
+    streams.add(forward)
+    try:
+        await forward.run()
+    finally:
+        stop_watching()
+        streams.discard(forward)
+    return forward.socket
+
+
+class _Input(asyncio.ReadTransport):
+    """What the client sends on one connection. `reader` pauses this transport while it holds too much."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.reader = asyncio.StreamReader()
+        self.reader.set_transport(self)
+        self._is_closed = False
+        self._has_room = asyncio.Event()
+        self._has_room.set()
+
+    def pause_reading(self) -> None:
+        self._has_room.clear()
+
+    def resume_reading(self) -> None:
+        self._has_room.set()
+
+    def close(self) -> None:
+        self._is_closed = True
+        self.reader.feed_eof()
+        self.resume_reading()
+
+    async def feed(self, data: bytes) -> None:
+        if not self._is_closed:
+            self.reader.feed_data(data)
+            await self._has_room.wait()
+
+
+class _Forward(ABC):
+    """One request, from the upgrade until the client, the pod or a fault ends it.
+
+    Each connection is known by the number of its data stream or channel. Neither protocol has flow control, so as in
+    upstream, a connection whose receiver does not read holds up the others.
+    """
+
+    def __init__(
+        self, context: RequestContext, protocol: str, registry: Registry, commands: RemoteCommands, pod: JsonObject
+    ) -> None:
+        self.socket = websockets.WebSocket(context, protocol)
+        self.group_resource = context.resource_type.group_resource
+        self.reachable = asyncio.Event()
+        self._context = context
+        self._crashes = registry.clock.crashes
+        self._commands = commands
+        self._pod = pod
+        self._inputs: dict[int, _Input] = {}
+        self._tasks: dict[int, asyncio.Task[None]] = {}
+        self._ended = asyncio.Event()
+        self._protocol_error: str | None = None
+
+    @property
+    def is_done(self) -> bool:
+        return self._ended.is_set()
+
+    def end(self) -> None:
+        self._ended.set()
+
+    def close(self) -> None:
+        if self._context.request.transport is not None:
+            self._context.request.transport.abort()
+
+    async def run(self) -> None:
+        await self.socket.prepare(self._context.request)
+        self._context.register_stream(self)
+        receiver = asyncio.create_task(self._receive(), name="port forward")
+        self._crashes.watch(receiver)
+        try:
+            await self._ended.wait()
+        finally:
+            self.end()
+            await cancel_and_wait(receiver, *self._tasks.values())
+        code = WSCloseCode.OK if self._protocol_error is None else WSCloseCode.PROTOCOL_ERROR
+        await self.socket.close(code=code, message=(self._protocol_error or "").encode())
+
+    async def _receive(self) -> None:
+        try:
+            await self._begin()
+            async for message in self.socket:
+                if message.type is WSMsgType.BINARY:
+                    await self._handle_message(message.data)
+                elif message.type is WSMsgType.TEXT:
+                    await self._handle_message(message.data.encode())
+        except ProtocolError as error:
+            self._protocol_error = str(error)
+        except ConnectionError:
+            self.close()
+        finally:
+            self.end()
+
+    async def _send(self, message: bytes) -> None:
+        while self._context.is_stalled:
+            self.reachable.clear()
+            await self.reachable.wait()
+        await self.socket.send_bytes(message)
+
+    def _connect(self, number: int, port: int) -> None:
+        self._inputs[number] = _Input()
+        task = self._tasks[number] = asyncio.create_task(self._relay(number, port), name=f"forwarded port {port}")
+        task.add_done_callback(lambda _: self._tasks.pop(number))
+        self._crashes.watch(task)
+
+    async def _relay(self, number: int, port: int) -> None:
+        message = ""
+        reader = self._inputs[number].reader
+        try:
+            await self._commands.forward_port(self._pod, port, reader, partial(self._send_data, number))
+        except OSError as error:
+            message = f"error forwarding port {port} to pod {get_name(self._pod)}: {error}"
+        self._inputs.pop(number).close()
+        with suppress(ConnectionError):
+            await self._finish_connection(number, message.encode(errors="replace"))
+
+    async def _begin(self) -> None:  # noqa: B027
+        """Do what precedes the client's first message."""
+
+    @abstractmethod
+    async def _handle_message(self, message: bytes) -> None: ...
+
+    @abstractmethod
+    async def _send_data(self, number: int, data: bytes) -> None: ...
+
+    @abstractmethod
+    async def _finish_connection(self, number: int, error: bytes) -> None: ...
+
+
+class _Channels(_Forward):
+    """The channel protocol. The nth port has the channel 2n for data, and 2n + 1 for errors."""
+
+    def __init__(
+        self, context: RequestContext, protocol: str, registry: Registry, commands: RemoteCommands, pod: JsonObject
+    ) -> None:
+        super().__init__(context, protocol, registry, commands, pod)
+        self._ports: Sequence[int] = connections.parse_ports(context.query)
+        if not 1 <= len(self._ports) <= MAX_PORTS or 0 in self._ports:
+            raise errors.bad_request(f'the query parameter "ports" must name 1 to {MAX_PORTS} ports, each above 0')
+
+    async def _begin(self) -> None:
+        for channel in range(2 * len(self._ports)):
+            await self._send(bytes([channel]) + self._ports[channel // 2].to_bytes(2, "little"))
+        for index, port in enumerate(self._ports):
+            self._connect(2 * index, port)
+
+    async def _handle_message(self, message: bytes) -> None:
+        if message and message[0] in self._inputs:
+            await self._inputs[message[0]].feed(message[1:])
+
+    async def _send_data(self, number: int, data: bytes) -> None:
+        for piece in websockets.split_data(data):
+            await self._send(bytes([number]) + piece)
+
+    async def _finish_connection(self, number: int, error: bytes) -> None:
+        if error:
+            await self._send(bytes([number + 1]) + error)
+        if not self._inputs:  # The protocol cannot close a single channel.
+            self.end()
+
+
+class _Tunnel(_Forward):
+    """SPDY. For each connection, the client opens an error stream, and then a data stream with the same request ID."""
+
+    def __init__(
+        self, context: RequestContext, protocol: str, registry: Registry, commands: RemoteCommands, pod: JsonObject
+    ) -> None:
+        super().__init__(context, protocol, registry, commands, pod)
+        self._codec = spdy.Codec()
+        self._last_stream = 0
+        self._unpaired: dict[str, int] = {}  # error streams by request ID
+        self._error_streams: dict[int, int] = {}  # by data stream
+
+    async def _handle_message(self, message: bytes) -> None:
+        for frame in self._codec.decode(message):
+            match frame:
+                case spdy.Data(stream, data, is_last) if connection := self._inputs.get(stream):
+                    await connection.feed(data)
+                    if is_last:
+                        connection.close()
+                case spdy.OpenStream():
+                    await self._open_stream(frame)
+                case spdy.ResetStream(stream) if stream in self._inputs:
+                    self._tasks[stream].cancel()
+                    del self._inputs[stream]
+                    await self._finish_connection(stream, b"")
+                case spdy.Ping() if not self._context.is_stalled:
+                    await self._send(frame.encode())
+
+    async def _open_stream(self, frame: spdy.OpenStream) -> None:
+        kind, request, port = (frame.headers.get(name, "") for name in ("streamtype", "requestid", "port"))
+        if frame.stream <= self._last_stream:
+            raise ProtocolError("the number of a stream does not increase")
+        if len(self._unpaired) + len(self._inputs) >= MAX_CONNECTIONS and kind == "error":
+            raise ProtocolError(f"more than {MAX_CONNECTIONS} connections are open")
+        if not (port.isdecimal() and len(port) <= len("65535") and 0 < int(port) <= 65535):
+            raise ProtocolError("a stream has no valid port")
+        if kind != "error" and (kind != "data" or request not in self._unpaired):
+            raise ProtocolError("a stream is neither an error stream nor the data stream that follows one")
+        self._last_stream = frame.stream
+        await self._send(self._codec.encode_reply(frame.stream))
+        if kind == "error":
+            self._unpaired[request] = frame.stream
+        else:
+            self._error_streams[frame.stream] = self._unpaired.pop(request)
+            self._connect(frame.stream, int(port))
+
+    async def _send_data(self, number: int, data: bytes) -> None:
+        for piece in websockets.split_data(data):
+            await self._send(spdy.Data(number, piece).encode())
+
+    async def _finish_connection(self, number: int, error: bytes) -> None:
+        last_frames = (spdy.Data(self._error_streams.pop(number), error, True), spdy.Data(number, b"", True))
+        await self._send(b"".join(frame.encode() for frame in last_frames))
