@@ -2,11 +2,13 @@
 
 The board has no clock, so it sends no timestamps. It runs no code: each pod is reported as Running and logs one line.
 Put your own code in `start`, and report that a pod has succeeded or failed in `get_exit_code`.
+It also takes part in firmware rollouts, in `update_firmware`.
 
 If the server requires a bearer token, set KUBE32_TOKEN.
 """
 
 import argparse
+import hashlib
 import json
 import os
 import re
@@ -19,6 +21,8 @@ ADDRESS = "192.168.4.2"
 MEMORY = 256 * 1024
 UNITS = {"": 1, "k": 10**3, "M": 10**6, "G": 10**9, "Ki": 2**10, "Mi": 2**20, "Gi": 2**30}
 SECONDS_PER_HEARTBEAT = 5
+FIRMWARE = "/apis/kube32.io/v1/firmware"
+BYTES_PER_RANGE = 32 * 1024
 
 
 def requested_memory(container):
@@ -38,6 +42,14 @@ class Kubelet:
         self.epoch = int.from_bytes(os.urandom(6), "big")  # identifies this boot in log uploads
         self.sequence = 0
         self.running = {}  # usage by pod UID
+        self.last_heartbeat = time.monotonic()
+        self.firmware = {
+            "sha256": hashlib.sha256(b"factory").hexdigest(),
+            "version": "0.0.0",
+            "state": "Confirmed",
+            "failed": None,
+        }
+        self.target = None  # the digest of the image that a rollout has assigned to this node
 
     def send(self, method, path, body=None, tolerate=()):
         """Send a request and return the response, or None if its status code is in `tolerate`."""
@@ -52,12 +64,12 @@ class Kubelet:
         with closing(HTTPConnection(self.server, timeout=3)) as connection:
             connection.request(method, path, body and json.dumps(body, separators=(",", ":")) + "\n", headers)
             response = connection.getresponse()
-            text = response.read().decode()
+            data = response.read()
         if response.status in tolerate:
             return None
         if response.status >= 300:
-            raise HTTPException(f"{method} {path}: {response.status} {text.strip()}")
-        return json.loads(text)
+            raise HTTPException(f"{method} {path}: {response.status} {data.decode().strip()}")
+        return data if path.startswith(f"{FIRMWARE}/image") else json.loads(data)
 
     def used_memory(self):
         """Return the bytes that the running pods use."""
@@ -84,7 +96,8 @@ class Kubelet:
         print(f"registered node {self.name}", flush=True)
 
     def heartbeat(self):
-        """Renew the Lease, and report free memory and usage."""
+        """Renew the Lease, and report free memory, firmware and usage."""
+        self.last_heartbeat = time.monotonic()
         spec = {"holderIdentity": self.name, "leaseDurationSeconds": 15}
         lease = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": self.name}, "spec": spec}
         self.send("PUT", f"/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/{self.name}", lease)
@@ -92,9 +105,16 @@ class Kubelet:
         used = self.used_memory()
         ready = {"type": "Ready", "status": "True", "reason": "KubeletReady"}
         status = {"conditions": [ready], "allocatable": {"memory": str(max(0, MEMORY - used))}}
-        if self.send("PATCH", f"/api/v1/nodes/{self.name}", {"status": status}, tolerate=[404]) is None:
+        annotations = {f"kube32.io/firmware-{key}": value for key, value in self.firmware.items()}
+        report = {"metadata": {"annotations": annotations}, "status": status}
+        node = self.send("PATCH", f"/api/v1/nodes/{self.name}", report, tolerate=[404])
+        if node is None:
             self.is_registered = False
             raise HTTPException(f"404: the server does not know node {self.name}")
+        self.target = node["metadata"]["annotations"].get("kube32.io/firmware")
+        self.firmware["state"] = "Confirmed"  # The image has reached the server, so it works.
+        if self.firmware["failed"] != self.target:
+            self.firmware["failed"] = None  # A later rollout may try that image again.
         usage = {"cpu_nanocores": 50_000_000 * (len(pods) + 1), "memory_bytes": used}
         sample = {"node": self.name, "window_ms": 5000, "usage": usage, "pods": pods}
         self.send("POST", f"/apis/metrics.k8s.io/v1beta1/nodes/{self.name}", sample)
@@ -122,6 +142,26 @@ class Kubelet:
             elif phase not in ("Succeeded", "Failed"):  # An evicted pod returns as Pending, with the same UID.
                 running[metadata["uid"]] = self.start(path, metadata, pod["spec"]["containers"][0])
         self.running = running
+        self.update_firmware()
+
+    def update_firmware(self):
+        """Install the image that a rollout has assigned to this node. The next heartbeat reports the result."""
+        target, self.target = self.target, None  # If a request fails, send a heartbeat before trying again.
+        if target in (None, self.firmware["sha256"], self.firmware["failed"]):
+            return
+        staged = self.send("GET", FIRMWARE)["status"]
+        if (staged["phase"], staged["sha256"]) != ("Staged", target):
+            return
+        digest = hashlib.sha256()
+        for offset in range(0, staged["size"], BYTES_PER_RANGE):
+            data = self.send("GET", f"{FIRMWARE}/image?sha256={target}&offset={offset}&length={BYTES_PER_RANGE}")
+            digest.update(data)  # A real board also writes it to its spare slot, and finally reboots into that.
+            if time.monotonic() >= self.last_heartbeat + SECONDS_PER_HEARTBEAT:  # A download can outlast the Lease.
+                self.heartbeat()
+        if digest.hexdigest() == target:
+            self.firmware.update(sha256=target, version=staged["version"], state="Verifying")
+        else:
+            self.firmware["failed"] = target
 
     def start(self, path, metadata, container):
         """Report a pod's log, event and status, and return its usage."""

@@ -63,9 +63,22 @@ class Kubelet:
         metadata = {"annotations": {"kube32.io/memory-free": f"{32 - len(pods)}Ki"}}
         if self.flaw == "adds-runs-as":
             metadata["annotations"]["sim.kube32.io/runs-as"] = "{}"
-        self.send("PATCH", "/api/v1/nodes/shelf", {"metadata": metadata})
+        node = json.load(self.send("PATCH", "/api/v1/nodes/shelf", {"metadata": metadata}))
+        if self.flaw != "no-firmware":
+            self.update_firmware(node["metadata"]["annotations"].get("kube32.io/firmware"))
         if self.flaw != "ready-once":
             self.send("PATCH", "/api/v1/nodes/shelf/status", {"status": {"conditions": READY}})
+
+    def update_firmware(self, target):
+        report = {"sha256": "0" * 64, "state": "Confirmed"}
+        if target and self.flaw == "rejects-image":
+            report["failed"] = target
+        elif target and self.flaw != "ignores-image":
+            length = 1024 if self.flaw == "reads-one-range" else 65536
+            self.send("GET", f"/apis/kube32.io/v1/firmware/image?sha256={target}&offset=0&length={length}").read()
+            report = {"sha256": target, "state": "confirmed" if self.flaw == "never-confirms" else "Confirmed"}
+        annotations = {f"kube32.io/firmware-{key}": value for key, value in report.items()}
+        self.send("PATCH", "/api/v1/nodes/shelf", {"metadata": {"annotations": annotations}})
 
     def get_key(self, pod):
         return pod["metadata"]["name" if self.flaw == "remembers-names" else "uid"]

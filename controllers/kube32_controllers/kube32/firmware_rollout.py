@@ -47,6 +47,13 @@ class FirmwareRolloutController(Controller):
         self._digests: dict[str, str] = {}  # image digest by rollout UID, as of the last reconciliation
         self._started_at: dict[tuple[str, str], float] = {}  # start of the current update, by (rollout UID, node name)
 
+    def find_wait(self, rollout: JsonObject) -> tuple[str, float] | None:
+        """Return the node that an active rollout waits for, and the Unix time at which it gives up."""
+        for (uid, node), started_at in self._started_at.items():
+            if uid == rollout["metadata"]["uid"] and is_rollout_active(rollout):
+                return node, started_at + rollout["spec"]["nodeTimeoutSeconds"]
+        return None
+
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         relevant = resource == FIRMWARE_ROLLOUTS or any(map(is_rollout_active, lister.list(FIRMWARE_ROLLOUTS)))
         return ("rollouts",) if relevant else ()

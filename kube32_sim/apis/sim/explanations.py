@@ -75,7 +75,7 @@ def _build_status_schema() -> JsonObject:
             "now": describe_ref(_TIME, "Time at which the explanation was generated."),
             "recordedSince": describe_ref(_TIME, "Time at which this server started recording causes."),
             "pod": describe_sim_ref("ExplainedState", "Current state of the pod."),
-            "object": describe_sim_ref("ExplainedObject", "The workload, Service, node or Device that is explained."),
+            "object": describe_sim_ref("ExplainedObject", "The object that is explained, unless it is a pod."),
             "summary": describe_string("One-sentence summary of the current state."),
             "problems": describe_string_array(
                 "Why pods fail or are not ready. For any other object, also its bad conditions and warning Events."
@@ -109,7 +109,7 @@ def build_definitions() -> dict[str, JsonObject]:
     )
     other = describe_sim_ref(
         "ExplainedObject",
-        "A Pod, Deployment, ReplicaSet, StatefulSet, DaemonSet, Job, Service, Node or Device to explain.",
+        "A Pod, Deployment, ReplicaSet, StatefulSet, DaemonSet, Job, Service, Node, Device or FirmwareRollout.",
     )
     state = {
         **_IDENTITY,

@@ -73,6 +73,13 @@ class Kube32Handler:
         image = {"kind": "FirmwareImage", "apiVersion": API_VERSION, "metadata": {"name": "staged"}, "status": status}
         return build_response(orjson.dumps(image))
 
+    async def stage_firmware(self, image: bytes) -> str:
+        """Stage a whole image as an upload would, and return its digest."""
+        digest = sha256(image).hexdigest()
+        async with self._firmware_lock:
+            await self._upload_firmware({"sha256": [digest], "offset": ["0"], "size": [str(len(image))]}, image)
+        return digest
+
     def _get_firmware_status(self) -> JsonObject:
         return {
             **_EMPTY_FIRMWARE_STATUS,

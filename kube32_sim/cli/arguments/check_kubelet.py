@@ -14,7 +14,7 @@ def add_parser(commands: Commands) -> None:
         details=[
             "Each check starts its own cluster and its own copy of the command. The exit status is 1 if a check fails.",
             "The checks are lease, pod, pods, memory, daemonset, job, endpoints, reboot, outage, no-response, "
-            "eviction, rejoin.",
+            "eviction, rejoin, firmware.",
         ],
         examples={
             "Run all checks": "-- micropython kubelet.py {url} {name}",

@@ -31,7 +31,7 @@ def add_parser(commands: Commands) -> None:
         nargs="+",
         metavar="[KIND/]NAME",
         help="The object. KIND is pod (the default), deployment, replicaset, statefulset, daemonset, job, service, "
-        "node or device.",
+        "node, device or firmwarerollout.",
     )
     parser.add_argument(
         "-n",

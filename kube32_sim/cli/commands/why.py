@@ -29,6 +29,7 @@ SHORT_NAMES = {
     "Service": "svc",
     "Node": "no",
     "Device": "dev",
+    "FirmwareRollout": "fwr",
 }
 MAX_NODES = 10  # above this, nodes are counted by reason instead of listed
 

@@ -23,9 +23,10 @@ from kube32_sim.apis import kube32
 from kube32_sim.apis.core.node_state import has_simulated_kubelet
 from kube32_sim.apis.core.pod.state import SCHEDULER_NAMES, is_ready, is_terminating
 from kube32_sim.apis.kube32.devices import get_device_name
+from kube32_sim.apis.kube32.strategy import is_rollout_active
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.features.boards.hints import describe_memory_needs
-from kube32_sim.features.why import claims, objects, services, workloads
+from kube32_sim.features.why import claims, firmware, objects, services, workloads
 from kube32_sim.features.why.causal_chain import CausalLink, build_causal_chain, collapse_history
 from kube32_sim.features.why.diagnosis import (
     PodDiagnoser,
@@ -79,7 +80,7 @@ class Explainer:
         self._scheduler = scheduler
 
     def explain_object(self, user: User, target: ObjectRef) -> JsonObject:
-        """Return the status fields for a workload, Service, node or Device."""
+        """Return the status fields for a workload, Service, node, Device or FirmwareRollout."""
         store = self._registry.store
         resource = RESOURCE_BY_KIND[target.kind]
         index = JournalIndex(self._journal)
@@ -102,9 +103,33 @@ class Explainer:
         }
         if not any(item.entry.action == CREATED for item in index.list_by_uid(uid)):
             status["notes"].append(f"recorded history starts at {format_rfc3339(self._journal.complete_since)}")
-        if stored is not None:
+        if stored is not None and target.kind == firmware.KIND:
+            self._add_rollout_problems(status, user, stored)
+        elif stored is not None:
             self._add_problems(status, user, target, stored)
         return {name: value for name, value in status.items() if value}
+
+    def _add_rollout_problems(self, status: JsonObject, user: User, stored: StoredObject) -> None:
+        """Add which board a FirmwareRollout waits for, for what and until when, or why it has failed."""
+        rollout = stored.get_object()
+        status["problems"] = list(objects.describe_missing_controller(self._registry, stored.group_resource, rollout))
+        if holder := describe_finalizer_wait(rollout):
+            status["problems"].append(f"being deleted: {holder}")
+        name = get_nested(rollout, "status.node")
+        # The message is all that a rollout says while it waits for a node to forget an earlier failure.
+        is_message_needed = firmware.has_failed(rollout) or (not name and is_rollout_active(rollout))
+        if is_message_needed and (message := get_nested(rollout, "status.message")):
+            status["problems"].append(message)
+        node = None
+        if name and not self._may_list(user, "nodes"):
+            status["notes"].append(f"the state of node {name} requires permission to list nodes")
+        elif name and (stored_node := self._registry.store.get(NODES, name)):
+            node = stored_node.get_object()
+            status["problems"] += firmware.describe_wait(rollout, node)
+        if self._forecast is not None:
+            status["upcoming"] = self._forecast.describe_rollout(rollout)
+        if hint := firmware.find_hint(rollout, node):
+            status["hints"] = [hint]
 
     def _add_problems(self, status: JsonObject, user: User, target: ObjectRef, stored: StoredObject) -> None:
         """Add what is wrong with an object, using only the pods, Events and nodes that the user may list."""
@@ -361,7 +386,7 @@ class Explainer:
         namesakes = []
         for kind in objects.KINDS:
             group, plural = RESOURCE_BY_KIND[kind]
-            namespace = "" if kind == "Node" else target.namespace or "default"
+            namespace = "" if kind in objects.CLUSTER_SCOPED_KINDS else target.namespace or "default"
             stored = self._registry.store.get((group, plural), f"{namespace}/{target.name}".removeprefix("/"))
             if stored is not None and kind != target.kind and self._may_list(user, plural, namespace, group):
                 namesakes.append(f"{kind.lower()}/{target.name}")

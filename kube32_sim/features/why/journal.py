@@ -18,6 +18,7 @@ from kube32_sim.apimachinery.group_resources import (
     DAEMONSETS,
     DEPLOYMENTS,
     DEVICES,
+    FIRMWARE_ROLLOUTS,
     JOBS,
     NAMESPACES,
     NODES,
@@ -222,6 +223,7 @@ TRACKED_RESOURCES = {
     AUTOSCALERS: _diff_spec,
     CHECKPOINTS: _diff_spec,
     DEVICES: _diff_spec,
+    FIRMWARE_ROLLOUTS: _diff_spec,
     SERVICES: _diff_spec,
 }
 """Maps each tracked resource to a function that returns the relevant changes between two object versions."""

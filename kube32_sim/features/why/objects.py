@@ -15,7 +15,7 @@ from kube32_sim.apis.kube32 import modules
 from kube32_sim.apis.sim.annotations import FAULT, parse_fault
 from kube32_sim.apis.unreconciled_kinds import get_creation_warnings
 from kube32_sim.apiserver.registry.registry import Registry
-from kube32_sim.features.why import services
+from kube32_sim.features.why import firmware, services
 from kube32_sim.features.why.diagnosis import describe_finalizer_wait, get_pinned_node, join_details
 from kube32_sim.features.why.journal import format_taint
 from kube32_sim.features.why.reported_status import CONDITION_STATUSES
@@ -23,7 +23,8 @@ from kube32_sim.kubelet.runtime.interface import is_wasm_container
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import StoredObject
 
-KINDS = ("Deployment", "ReplicaSet", "StatefulSet", "DaemonSet", "Job", "Service", "Node", "Device")
+KINDS = ("Deployment", "ReplicaSet", "StatefulSet", "DaemonSet", "Job", "Service", "Node", "Device", firmware.KIND)
+CLUSTER_SCOPED_KINDS = ("Node", firmware.KIND)
 MAX_PROBLEMS = 10  # of each sort
 _REMOVE_FINALIZERS = '{"metadata":{"finalizers":null}}'
 _HEALTHY_WHEN_TRUE = ("Ready", "Available", "Progressing")
@@ -69,6 +70,8 @@ def summarize(store: Store, kind: str, obj: JsonObject) -> str:
         parts = [services.summarize(store, obj)]
     elif kind == "Device":
         parts = [status.get("phase", "Pending")]
+    elif kind == firmware.KIND:
+        parts = [firmware.summarize(obj)]
     elif kind == "Job":
         ended = [name for name in ("Complete", "Failed", "Suspended") if conditions.get(name) == "True"]
         parts = [

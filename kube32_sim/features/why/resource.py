@@ -78,5 +78,5 @@ def _parse_target(spec: JsonObject, field: str) -> ObjectRef:
         causes.append(errors.required(f"spec.{field}.name", f"must specify the {field} to explain"))
     if causes:
         raise errors.invalid(GROUP, KIND, "", causes)
-    namespace = "" if kind == "Node" else reference.get("namespace") or "default"
+    namespace = "" if kind in objects.CLUSTER_SCOPED_KINDS else reference.get("namespace") or "default"
     return ObjectRef(kind, namespace, reference["name"], reference.get("uid") or "")

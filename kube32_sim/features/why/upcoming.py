@@ -13,6 +13,7 @@ from typing import Protocol, TypeVar
 
 from kube32_controllers.common.node_monitor import NodeMonitorBase, is_marked_unknown, is_self_reported
 from kube32_controllers.kube32.eviction import compute_eviction_time
+from kube32_controllers.kube32.firmware_rollout import FirmwareRolloutController
 from kube32_controllers.kube32.node_lifecycle import NodeLifecycleController
 from kube32_controllers.upstream.job.controller import UpstreamJobController
 from kube32_controllers.upstream.node_lifecycle import NodeTaintController, TaintEvictionController
@@ -88,6 +89,14 @@ class Forecast:
                 line = f"node {get_name(node)} ({period.fault}) {change} {self._format_time(period.end)}"
                 entries.append((period.end, line))
         return [line for _, line in sorted(entries)]
+
+    def describe_rollout(self, rollout: JsonObject) -> list[str]:
+        """Return a line that says when a FirmwareRollout gives up on its current node, if it has one."""
+        controller = self._controllers.find_controller(FirmwareRolloutController)
+        if controller is None or (wait := controller.find_wait(rollout)) is None or wait[1] > MAX_TIME:
+            return []
+        node, deadline = wait
+        return [f"the rollout fails {self._format_time(deadline)} unless node {node} confirms the image"]
 
     def is_eviction_due(self, nodes: Iterable[JsonObject], pod: JsonObject) -> bool:
         """Return whether a pod will be evicted from one of the nodes that has failed, unless that node recovers."""

@@ -31,6 +31,10 @@ class CheckError(Exception):
         self.remedy = remedy
 
 
+class CheckSkippedError(Exception):
+    """The script does not claim the feature that a check is about."""
+
+
 class Bench:
     """The test bench of one check: a running cluster, and the script that joins it.
 

@@ -25,6 +25,7 @@ from kube32_sim.testing.kubelet_checks.evidence import (
     explain_rejected_write,
     explain_unparsed_request,
 )
+from kube32_sim.testing.kubelet_checks.firmware import check_firmware
 from kube32_sim.testing.kubelet_checks.script import Script
 
 OUTAGE_SECONDS = 8
@@ -287,6 +288,7 @@ CHECKS: dict[str, Callable[[Bench], Awaitable[None]]] = {
     "no-response": check_no_response,
     "eviction": check_eviction,
     "rejoin": check_rejoin,
+    "firmware": check_firmware,
 }
 # These checks ask for nothing before their first pod, so one that fails without it shows that the script starts none.
 BEGIN_WITH_POD = frozenset(("pod", "pods", "memory", "job", "endpoints", "reboot", "eviction"))

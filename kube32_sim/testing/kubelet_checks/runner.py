@@ -17,7 +17,7 @@ from kube32_sim.apimachinery.util.crashes import BackgroundTaskError
 from kube32_sim.apimachinery.util.hosts import get_client_host, list_remote_hosts
 from kube32_sim.cluster.engine import Engine
 from kube32_sim.options import OptionKeywords, ServeOptions
-from kube32_sim.testing.kubelet_checks.bench import DEFAULT_LEASE_SECONDS, Bench, CheckError
+from kube32_sim.testing.kubelet_checks.bench import DEFAULT_LEASE_SECONDS, Bench, CheckError, CheckSkippedError
 from kube32_sim.testing.kubelet_checks.checks import BEGIN_WITH_POD, CHECKS, NEED_POD, join
 from kube32_sim.testing.kubelet_checks.evidence import (
     describe_failure,
@@ -203,6 +203,8 @@ async def _run_joined_check(name: str, bench: Bench) -> CheckResult:
     try:
         await CHECKS[name](bench)
         bench.cluster.clock.crashes.raise_if_crashed()
+    except CheckSkippedError as reason:
+        return CheckResult(name, "Skipped", str(reason))
     except BackgroundTaskError as error:
         return CheckResult(name, "Failed", str(error))
     except (CheckError, ApiError) as error:  # The check's own request fails if the script deletes its object.

@@ -9,6 +9,9 @@ from unittest.mock import Mock
 import pytest
 
 from kube32_sim import Cluster
+from kube32_sim.apiserver.endpoints.kube32 import Kube32Handler
+from kube32_sim.cluster.python_api.handle import get_running_cluster
+from tests.support.handles import get_engine
 from tests.support.kubectl import Kubectl
 from tests.support.objects import pod, with_kind
 from tests.support.servers import CLONE
@@ -101,3 +104,49 @@ def test_example_kubelet_ends_a_pod_according_to_its_restart_policy(policy, exit
         script.sync()
         script.sync()
         assert kube32.get("pod/led")["status"]["phase"] == phase
+
+
+def start_rollout(cluster, image):
+    """Return the example kubelet, once a rollout of `image` has assigned that to its node."""
+    kubelet = runpy.run_path(str(CLONE / "examples/esp32_kubelet.py"))["Kubelet"](f"127.0.0.1:{cluster.port}", "desk")
+    kubelet.register()
+    digest = get_running_cluster(cluster).run(Kube32Handler(get_engine(cluster).registry).stage_firmware(image))
+    cluster.create(
+        {
+            "apiVersion": "kube32.io/v1",
+            "kind": "FirmwareRollout",
+            "metadata": {"name": "v2"},
+            "spec": {"sha256": digest},
+        }
+    )
+    cluster.settle()
+    kubelet.heartbeat()
+    return kubelet
+
+
+def test_example_kubelet_installs_an_image_of_many_ranges():
+    with Cluster(nodes=0, strict=True) as cluster:
+        kubelet = start_rollout(cluster, b"kube32-version:v2\0".ljust(300_000, b"\xff"))
+        kubelet.sync()
+        kubelet.heartbeat()
+        cluster.assert_object("node/desk", {"metadata": {"annotations": {"kube32.io/firmware-state": "Verifying"}}})
+        kubelet.heartbeat()
+        cluster.wait_for("firmwarerollout/v2", "jsonpath={.status.phase}=Complete", timeout="1s")
+        cluster.assert_object("node/desk", {"metadata": {"annotations": {"kube32.io/firmware-version": "v2"}}})
+
+
+def test_example_kubelet_fails_the_rollout_of_a_corrupt_download_and_later_forgets_that():
+    with Cluster(nodes=0) as cluster:
+        kubelet = start_rollout(cluster, b"image")
+        send = kubelet.send
+        kubelet.send = lambda method, path, *args, **options: (
+            b"noise" if "/image?" in path else send(method, path, *args, **options)
+        )
+        kubelet.sync()
+        kubelet.heartbeat()
+        cluster.wait_for("firmwarerollout/v2", "jsonpath={.status.phase}=Failed", timeout="1s")
+        cluster.delete("firmwarerollout/v2")
+        cluster.settle()
+        kubelet.heartbeat()
+        kubelet.heartbeat()
+        assert "kube32.io/firmware-failed" not in cluster.get("node/desk")["metadata"]["annotations"]

@@ -13,7 +13,7 @@ import aiohttp
 import pytest
 
 from kube32_sim.cluster.engine import Engine
-from kube32_sim.testing.kubelet_checks.bench import Bench, CheckError
+from kube32_sim.testing.kubelet_checks.bench import Bench, CheckError, CheckSkippedError
 from kube32_sim.testing.kubelet_checks.checks import CHECKS, join
 from kube32_sim.testing.kubelet_checks.evidence import describe_failure
 from kube32_sim.testing.kubelet_checks.runner import BoardRunner, CheckRunner
@@ -64,6 +64,10 @@ POLLING_FLAWS = {
     "restarts-finished": ("job", ["finished pod was started again; leave a pod alone"]),
     "exits-on-finished": ("job", ["skip the pods in the list that have Succeeded or Failed"]),
     "deletes-finished": ("job", ["finished pod was deleted; leave a pod alone"]),
+    "ignores-image": ("firmware", ["report its digest in kube32.io/firmware-sha256, which is 000000000000"]),
+    "never-confirms": ("firmware", ["by setting kube32.io/firmware-state to Confirmed; it is confirmed"]),
+    "rejects-image": ("firmware", ["node shelf failed to update"]),
+    "reads-one-range": ("firmware", ["after downloading 1024 of its 40000 bytes"]),
 }
 STEPPED_FLAWS = {
     flaw: row for flaw, row in (FLAWS | POLLING_FLAWS).items() if row[0] not in ("reboot", "outage", "no-response")
@@ -95,7 +99,8 @@ async def test_correct_scripts_pass(tmp_path):
         "readme": CheckRunner([*PYTHON, str(tmp_path / "kubelet.py"), "{url}"], WAIT_TIMEOUT).run(["lease"]),
     }
     for script, results in zip(runs, await asyncio.gather(*runs.values()), strict=True):
-        assert [each for each in results if each.result != "Passed"] == [], script
+        others = {each.name: each.result for each in results if each.result != "Passed"}
+        assert others == ({"firmware": "Skipped"} if script in ("micropython", "aiohttp") else {}), (script, results)
 
 
 async def run_check(name, bench):
@@ -149,6 +154,11 @@ async def test_check_that_needs_no_real_process_fails_a_kubelet_with_its_flaw(fl
 async def test_pods_check_passes_a_watching_script_whose_deletions_arrive_late():
     (result,) = await CheckRunner([*FLAWED_KUBELET, "deletes-slowly"], WAIT_TIMEOUT).run(["pods"])
     assert result.result == "Passed", result.message
+
+
+async def test_firmware_check_is_skipped_for_a_kubelet_that_reports_no_firmware():
+    with pytest.raises(CheckSkippedError, match=r"no annotation kube32\.io/firmware-sha256"):
+        await run_stepped_check("firmware", "no-firmware")
 
 
 async def test_pods_check_fails_a_kubelet_that_skips_only_the_replacement():

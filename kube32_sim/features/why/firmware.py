@@ -1,0 +1,75 @@
+"""Say what a FirmwareRollout waits for, from the annotations with which a board takes part in it."""
+
+from __future__ import annotations
+
+from kube32_sim.apimachinery.meta import find_condition, get_annotations, get_name
+from kube32_sim.apimachinery.output.terminal import pluralize
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis import kube32
+from kube32_sim.apis.core.node_state import is_node_ready
+
+KIND = "FirmwareRollout"
+HANDSHAKE = 'follow "Firmware updates" in docs/reference/kubelet-protocol.md'
+RETRY = (
+    "a failed rollout never continues; fix the cause, delete the FirmwareRollout and create it again, which skips the "
+    "boards that already run the image"
+)
+
+
+def summarize(rollout: JsonObject) -> str:
+    status = rollout.get("status") or {}
+    if "phase" not in status:
+        return "not started"
+    total = pluralize(status.get("totalNodes", 0), "node")
+    return f"{status['phase']}, {status.get('updatedNodes', 0)} of {total} updated"
+
+
+def get_digest(rollout: JsonObject) -> str:
+    return str(rollout["spec"].get("sha256", "")).lower()
+
+
+def describe_missing_step(node: JsonObject, digest: str) -> str | None:
+    """Return what a node has yet to do for an image, as words that can follow "to". None if it has confirmed it."""
+    annotations = get_annotations(node)
+    state = annotations.get(kube32.FIRMWARE_STATE)
+    if annotations.get(kube32.FIRMWARE_FAILED) == digest:
+        return f"remove {kube32.FIRMWARE_FAILED}, which says that image {digest[:12]} has failed there"
+    if annotations.get(kube32.FIRMWARE_SHA256) != digest:
+        running = annotations.get(kube32.FIRMWARE_SHA256)
+        found = f"is {running[:12]}" if running else "is missing"
+        return f"download image {digest[:12]}, and report its digest in {kube32.FIRMWARE_SHA256}, which {found}"
+    if state != "Confirmed":
+        return (
+            f"confirm image {digest[:12]}, by setting {kube32.FIRMWARE_STATE} to Confirmed; it is {state or 'missing'}"
+        )
+    return None
+
+
+def describe_wait(rollout: JsonObject, node: JsonObject) -> list[str]:
+    """Describe the node that a rollout waits for, or at which it has failed."""
+    name = get_name(node)
+    step = describe_missing_step(node, get_digest(rollout))
+    if step is None:
+        return []
+    lines = []
+    if get_annotations(node).get(kube32.FIRMWARE_FAILED) != get_digest(rollout) or not has_failed(rollout):
+        lines.append(f"the rollout {'waited' if has_failed(rollout) else 'is waiting'} for node {name} to {step}")
+    if not is_node_ready(node):
+        lines.append(f"node {name} is NotReady")
+    progress = find_condition(node, kube32.FIRMWARE_CONDITION)
+    if progress.get("reason") not in (None, "UpToDate"):
+        lines.append(f"node {name} reports {progress['reason']}: {progress.get('message', '')}".removesuffix(": "))
+    return lines
+
+
+def has_failed(rollout: JsonObject) -> bool:
+    return (rollout.get("status") or {}).get("phase") == "Failed"
+
+
+def find_hint(rollout: JsonObject, node: JsonObject | None) -> str | None:
+    """Return the remedy, if there is one. `node` is the one that the rollout's status names."""
+    if node is not None and kube32.FIRMWARE_SHA256 not in get_annotations(node):
+        return (
+            f"node {get_name(node)} reports no firmware, so it takes no part in rollouts; in its kubelet, {HANDSHAKE}"
+        )
+    return RETRY if has_failed(rollout) else None
