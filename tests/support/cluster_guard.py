@@ -9,7 +9,14 @@ loads this plugin, because tests/conftest.py does not apply to the clone's root 
 
 Unlike isolation, this patches no socket, and never replaces a kubeconfig or a home directory that a test has chosen.
 Nothing is undone when pytest ends, because threads and exit handlers outlive the tests.
-docs/contributing/tests.md lists what is not covered.
+
+These are not covered:
+
+- A kubeconfig outside ~/.kube, its direct subdirectories and the exported $KUBECONFIG.
+- A client that is given a cluster's address, or a cluster that a test adds to its fixture's kubeconfig.
+- A subprocess that selects a cluster by itself, as with `env -u KUBECONFIG kubectl`.
+- A subprocess whose environment the test changes before uvloop or `multiprocessing` starts it.
+- A run that overrides `addopts`, which loads this plugin.
 """
 
 from __future__ import annotations

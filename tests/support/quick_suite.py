@@ -37,5 +37,5 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: p
     if _is_quick_run(config):
         terminalreporter.line(
             "This was the quick suite. `python3 run.py test --all` adds the other tests of every package,\n"
-            "comparisons with real Kubernetes, and stress and browser tests; see docs/contributing/tests.md."
+            "comparisons with real Kubernetes, and stress and browser tests; see docs/contributing/maintenance.md."
         )

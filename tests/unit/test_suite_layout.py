@@ -87,7 +87,7 @@ def test_folders_are_named_after_packages(level: str) -> None:
     folders = {path.parent.relative_to(root).as_posix() for path in root.rglob("test_*.py")}
     product = CLONE / "kube32_sim"
     others = {name for name in folders if not ((product / name).is_dir() or (product / f"{name}.py").exists())}
-    contributing = (CLONE / "docs/contributing/tests.md").read_text(encoding="utf-8")
+    contributing = (CLONE / "docs/contributing/maintenance.md").read_text(encoding="utf-8")
     assert [name for name in others if f"`{name}/`" not in contributing] == [], "rename it, or list it as an exception"
 
 

@@ -27,7 +27,7 @@ mount -t proc proc "$1/proc" && shift && exec "$@"
 
 def _find(name: str) -> Path:
     path = shutil.which(name, path=_SYSTEM_PATH)
-    assert path, f"{name} is missing; see docs/contributing/tests.md"
+    assert path, f"{name} is missing; see docs/contributing/maintenance.md"
     return Path(path)
 
 
