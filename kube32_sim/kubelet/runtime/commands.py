@@ -7,7 +7,7 @@ import re
 from collections.abc import Sequence
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.kubelet.runtime.stock_images import DEFAULT_PATH, find_stock_image
+from kube32_sim.kubelet.runtime.stock_images import DEFAULT_PATH, NETWORK_CLIENTS, find_stock_image
 
 _PAUSE_IMAGE = re.compile(r"(?:.*/)?(?:mirrored-)?pause(?:-amd64|-arm64)?(?:[:@][^/]*)?")
 _DISTROLESS_IMAGE = re.compile(r"gcr\.io/distroless/[^:@]*(?::(?!debug).*)?")
@@ -35,6 +35,12 @@ def find_command(spec: JsonObject) -> list[str] | None:
         is_option = image.name == "bash" and bool(args) and args[0].startswith("-")
         return [*image.command, *args] if not args or is_option else args
     return args if args and _names_standard_program(args) else None
+
+
+def runs_network_client(spec: JsonObject) -> bool:
+    """Return whether a container's own program is one such as `nc`, of which only some uses are simulated."""
+    command = find_command(spec)
+    return command is not None and posixpath.basename(command[0]) in NETWORK_CLIENTS
 
 
 def find_sleep_time(command: Sequence[str]) -> float | None:

@@ -14,7 +14,7 @@ from kube32_sim.apis.core.pod.state import is_sidecar
 from kube32_sim.apis.sim.annotations import MEMORY_USAGE, is_job_or_hook_pod
 from kube32_sim.apis.sim.container_behaviors import AttemptBehavior, ContainerBehavior, HttpReply, ImagePull
 from kube32_sim.client import Client
-from kube32_sim.kubelet.runtime import network_files, sources, unsimulated
+from kube32_sim.kubelet.runtime import commands, network_files, sources, unsimulated
 from kube32_sim.kubelet.runtime.attempt import AttemptRuntime
 from kube32_sim.kubelet.runtime.behaviors import BehaviorSet
 from kube32_sim.kubelet.runtime.cached_pod import CachedPod
@@ -576,7 +576,11 @@ class PodRuntime:
             is_awaited = duration < inf or (
                 unsimulated.is_task(pod, spec, kind) and self._node.features.reports_assumptions
             )
-            is_news = record.given_up_at is not None or (is_awaited and not record.lacks_history)
+            # A command such as `nc -l` is given up at its start, and so is like any other server that is not run.
+            has_run = (
+                record.lacks_history or sources.has_script(record.behavior) or not commands.runs_network_client(spec)
+            )
+            is_news = (record.given_up_at is not None and has_run) or (is_awaited and not record.lacks_history)
             if not is_news or sources.is_end_described(pod, kind, self._get_run(record)):
                 return
             outcome = unsimulated.describe_assumed_duration(duration)

@@ -91,7 +91,7 @@ class StockImage(NamedTuple):
 
 
 NOBODY = 65534
-_NETWORK_CLIENTS = ("curl", "nc", "nslookup", "wget")
+NETWORK_CLIENTS = ("curl", "nc", "nslookup", "wget")
 _USER_NAMES = {0: "root", NOBODY: "nobody"}
 _ALPINE_ROOT_GROUPS = {
     1: "bin", 2: "daemon", 3: "sys", 4: "adm", 6: "disk", 10: "wheel", 11: "floppy", 20: "dialout", 26: "tape",
@@ -179,12 +179,12 @@ _DEBIAN = StockImage(
     user_names=_USER_NAMES,
     group_names={0: "root", NOBODY: "nogroup"},
     old_bash_tags=r"([6-9]|1[01])\b|jessie|stretch|buster|bullseye",
-    omitted_utilities=("kill", "pgrep", *_NETWORK_CLIENTS),
+    omitted_utilities=("kill", "pgrep", *NETWORK_CLIENTS),
 )
 _UBUNTU = _DEBIAN._replace(
     name="ubuntu",
     command=("/bin/bash",),
-    omitted_utilities=_NETWORK_CLIENTS,
+    omitted_utilities=NETWORK_CLIENTS,
     # Only 23.04 and later have the account `ubuntu`, with the ID 1000.
     user_names={**_DEBIAN.user_names, 1000: None},
     group_names={**_DEBIAN.group_names, 1000: None},

@@ -172,6 +172,12 @@ async def test_service_without_endpoints_fails_a_helm_test_in_every_mode(mode, i
         assert await pods.run_once(main, metadata={"annotations": {"helm.sh/hook": "test"}}) == "Error:1"
 
 
+async def test_listening_nc_is_a_server_like_any_other(pods):
+    await pods.create(container(image="busybox", command=["nc", "-lk", "-p", "80"]), wait=10)
+    assert await pods.get_state() == "Running"
+    assert await list_notices(pods) == []
+
+
 async def test_headless_service_leads_to_its_ready_pods_on_any_port(pods):
     await pods.set_behavior(match={"container": "server"}, http=HTTP)
     await add_service(pods, clusterIP="None", ports=[{"port": 80}])
