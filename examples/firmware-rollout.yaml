@@ -1,4 +1,4 @@
-# Installs the image that docs/how-to/firmware.md uploads.
+# Installs the image that docs/reference/boards.md uploads.
 apiVersion: kube32.io/v1
 kind: FirmwareRollout
 metadata:

@@ -57,11 +57,11 @@ RECONCILED: Mapping[Key, str] = {
     ("resource.k8s.io", "deviceclasses"): _DEVICES,
     ("resource.k8s.io", "resourceclaimtemplates"): _DEVICES,
     ("resource.k8s.io", "resourceslices"): _DEVICES,
-    ("kube32.io", "checkpoints"): "See [The kube32.io API](kube32-api.md)",
-    ("kube32.io", "devices"): "See [The kube32.io API](kube32-api.md)",
-    ("kube32.io", "firmwarerollouts"): "See [The kube32.io API](kube32-api.md)",
+    ("kube32.io", "checkpoints"): "See [The kube32.io API](boards.md#the-kube32io-api)",
+    ("kube32.io", "devices"): "See [The kube32.io API](boards.md#the-kube32io-api)",
+    ("kube32.io", "firmwarerollouts"): "See [The kube32.io API](boards.md#the-kube32io-api)",
     ("sim.kube32.io", "containerbehaviors"): "Decides what containers do",
-    ("sim.kube32.io", "blobs"): "See [The kube32.io API](kube32-api.md)",
+    ("sim.kube32.io", "blobs"): "See [The kube32.io API](boards.md#the-kube32io-api)",
 }
 
 DATA: Mapping[Key, str] = {

@@ -22,7 +22,7 @@ from tests.e2e.docs.generators import list_field_tables, render_api_types, rende
 from tests.e2e.docs.python_api import render_python_api
 from tests.support.documents import Page
 
-NODES_PAGE = Page("docs/reference/nodes.md")
+BOARDS_PAGE = Page("docs/reference/boards.md")
 CONTROL_PLANE_PAGE = Page("docs/reference/control-plane.md")
 
 
@@ -89,15 +89,15 @@ def test_board_tables_are_up_to_date() -> None:
         }
         text = "; ".join(f"{bus}: {', '.join(map(str, pins))}" for bus, pins in defaults.items() if pins)
         hardware.append([f"`{name}`", format_ranges(chip.pins), text])
-    NODES_PAGE.check_table(["Board", "CPU", "Memory", "Allocatable", "SD", *map(str.upper, peripherals)], resources)
-    NODES_PAGE.check_table(["Board", "Pins", "Default pins"], hardware)
+    BOARDS_PAGE.check_table(["Board", "CPU", "Memory", "Allocatable", "SD", *map(str.upper, peripherals)], resources)
+    BOARDS_PAGE.check_table(["Board", "Pins", "Default pins"], hardware)
 
 
 def test_linux_node_table_is_up_to_date() -> None:
     (machine,) = load_machine_types().values()
     capacity, allocatable = format_amounts(machine.compute_capacity()), format_amounts(machine.compute_allocatable())
     rows = [[f"`{name}`", amount, allocatable[name]] for name, amount in capacity.items()]
-    NODES_PAGE.check_table(["Resource", "Capacity", "Allocatable"], rows)
+    BOARDS_PAGE.check_table(["Resource", "Capacity", "Allocatable"], rows)
 
 
 def test_label_table_is_up_to_date() -> None:
@@ -110,7 +110,7 @@ def test_label_table_is_up_to_date() -> None:
             if not key.startswith(common)
         ]
         rows.append([f"`{name}`", ", ".join(labels)])
-    NODES_PAGE.check_table(["Node type", "Labels"], rows)
+    BOARDS_PAGE.check_table(["Node type", "Labels"], rows)
 
 
 def test_controller_table_is_up_to_date() -> None:
