@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from enum import Enum, auto
 
 import orjson
+from kube32_controllers.common.scheduler import MAX_BACKOFF
 from kube32_controllers.common.util.unbinding import is_daemon_pod
 
 from kube32_sim.apimachinery import quantity
@@ -19,7 +20,7 @@ from kube32_sim.apimachinery.group_resources import (
     STORAGE_CLASSES,
     VOLUMES,
 )
-from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_name, get_nested
+from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_name, get_namespaced_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import CONTROL_PLANE_LABEL, MEMORY_FREE_ANNOTATION
 from kube32_sim.apis.core.pod.state import is_active
@@ -38,6 +39,7 @@ from kube32_sim.storage.objects import StoredObject
 _STORAGE_CAPACITIES = SCHEDULING_KINDS["CSIStorageCapacity"]
 # Kestrel counts a board's charges only if it is simulated, so a new node must keep `RUNS_AS`.
 _HARDWARE_ANNOTATIONS = (BOARD_DEFINITION, MEMORY_FREE_ANNOTATION, RUNS_AS)
+_MAX_BATCHES = 8  # of pending pods for each new node, because each batch takes a pass of the scheduler
 # These taints describe the health or the life cycle of one machine, not the kind of node.
 _TRANSIENT_TAINTS = (
     "node.kubernetes.io/",
@@ -146,21 +148,32 @@ def _rename_labels(labels: Mapping[str, str], old: str, new: str) -> dict[str, s
 
 
 class ArrivalOrder(Enum):
-    """Which pods get to a new node first. In a cluster, the DaemonSet controller races with the scheduler.
+    """Which pods get to a new node first. In a cluster, that is a race.
 
-    With `PENDING_FIRST`, kube-scheduler also sees the nodes become Ready one by one, and fills the first ones.
+    The DaemonSet controller races with the scheduler. kube-scheduler also fills each node as soon as it is Ready,
+    starting with whichever pending pod it happens to retry next.
     """
 
     DAEMONS_FIRST = auto()
     PENDING_FIRST = auto()
+    # Small pods can leave gaps that no large one fits. Large pods can leave too few nodes for small ones that spread.
+    SMALL_PENDING_FIRST = auto()
+    LARGE_PENDING_FIRST = auto()
 
 
 def list_arrival_orders(cluster: ClusterCopy) -> list[ArrivalOrder]:
     """Return the orders that can have different results if nodes are added now."""
-    packs_first_node = (
-        cluster.profile.scheduler == KubernetesAlgorithm.name and len(cluster.scheduler.cache.waiting) > 1
-    )
-    return list(ArrivalOrder) if packs_first_node or has_daemon_race(cluster) else [ArrivalOrder.DAEMONS_FIRST]
+    requests = [pod.requirements.spec.request.amounts for pod in cluster.scheduler.cache.waiting.values()]
+    if _fills_nodes_one_by_one(cluster) and len(set(requests)) > 1:
+        return list(ArrivalOrder)
+    if has_daemon_race(cluster) or (_fills_nodes_one_by_one(cluster) and len(requests) > 1):
+        return [ArrivalOrder.DAEMONS_FIRST, ArrivalOrder.PENDING_FIRST]
+    return [ArrivalOrder.DAEMONS_FIRST]
+
+
+def _fills_nodes_one_by_one(cluster: ClusterCopy) -> bool:
+    """Return whether the scheduler reacts to each new node. Other than kube-scheduler, they wait for a next pass."""
+    return cluster.profile.scheduler == KubernetesAlgorithm.name
 
 
 def has_daemon_race(cluster: ClusterCopy) -> bool:
@@ -178,21 +191,20 @@ async def add_nodes(
     """Add a node for each name, and settle."""
     if order is ArrivalOrder.DAEMONS_FIRST:
         cluster.scheduler.hold_back(lambda pod: not is_daemon_pod(pod) or cluster.has_given_up_preempting(pod))
-        await _create_nodes(cluster, templates, one_by_one=False)
+        await _create_nodes(cluster, templates, order)
         cluster.scheduler.hold_back(cluster.has_given_up_preempting)
     else:
         paused = {("daemonset", item.namespace, item.name) for item in cluster.store.list(DAEMONSETS)}
         paused -= cluster.loaded.paused_workloads
         cluster.loaded.paused_workloads |= paused
-        # kube-scheduler fills a node as soon as it is Ready. The other schedulers wait for their next pass.
-        await _create_nodes(cluster, templates, one_by_one=cluster.profile.scheduler == KubernetesAlgorithm.name)
+        await _create_nodes(cluster, templates, order)
         cluster.loaded.paused_workloads -= paused
         for stored in cluster.store.list(DAEMONSETS):  # A write makes the controller look at it again.
             await cluster.put(DAEMONSETS, stored.key, stored.copy())
     await cluster.settle()
 
 
-async def _create_nodes(cluster: ClusterCopy, templates: Mapping[str, NodeTemplate], *, one_by_one: bool) -> None:
+async def _create_nodes(cluster: ClusterCopy, templates: Mapping[str, NodeTemplate], order: ArrivalOrder) -> None:
     # A trial leaves the controllers stopped. Start them first, or they would take the new nodes for existing ones.
     await cluster.catch_up()
     for name, template in templates.items():
@@ -205,9 +217,25 @@ async def _create_nodes(cluster: ClusterCopy, templates: Mapping[str, NodeTempla
         for pod in template.pods:
             await _add_running_pod(cluster, pod, f"{get_name(pod).removesuffix(f'-{template.name}')}-{name}", name)
             cluster.warnings.add(Kind.NEW_NODE_RUNS_PODS, get_name(pod))
-        if one_by_one:
+        if order in (ArrivalOrder.SMALL_PENDING_FIRST, ArrivalOrder.LARGE_PENDING_FIRST):
+            await _schedule_by_size(cluster, largest_first=order is ArrivalOrder.LARGE_PENDING_FIRST)
+        elif order is ArrivalOrder.PENDING_FIRST and _fills_nodes_one_by_one(cluster):
             await cluster.catch_up()
     await cluster.settle()
+
+
+async def _schedule_by_size(cluster: ClusterCopy, *, largest_first: bool) -> None:
+    """Release the pending pods to the scheduler in a few batches, by priority and then by their requests."""
+    specs = {key: pod.requirements.spec for key, pod in cluster.scheduler.cache.waiting.items()}
+    queue = sorted(specs, key=lambda key: specs[key].request.amounts, reverse=largest_first)
+    queue.sort(key=lambda key: specs[key].priority, reverse=True)
+    held = set(queue)
+    cluster.scheduler.hold_back(lambda pod: get_namespaced_name(pod) in held or cluster.has_given_up_preempting(pod))
+    batch_size = len(queue) // _MAX_BATCHES + 1
+    for start in range(0, len(queue), batch_size):
+        held.difference_update(queue[start : start + batch_size])
+        await cluster.clock.advance(MAX_BACKOFF)
+    cluster.scheduler.hold_back(cluster.has_given_up_preempting)
 
 
 async def _add_running_pod(cluster: ClusterCopy, original: JsonObject, name: str, node: str) -> None:

@@ -102,8 +102,8 @@ class NodeSearch:
         self._gains: dict[frozenset[tuple[str, int]], _Gain] = {}
         if not (pods_to_move or manifests or check_failures):
             self._gains[frozenset()] = _Gain()  # A trial without nodes would change nothing.
-        # The trials in which all pods ran only if the DaemonSet pods came first.
-        self._lost_races: set[frozenset[tuple[str, int]]] = set()
+        # The order that fails, for each trial whose nodes were enough if the DaemonSet pods came first.
+        self._lost_races: dict[frozenset[tuple[str, int]], ArrivalOrder] = {}
 
     @property
     def has_succeeded(self) -> bool:
@@ -123,9 +123,9 @@ class NodeSearch:
         """Return as few of the nodes as possible, given that they `suffice`."""
         return self._name_nodes(await self._prune(count_types(nodes)))
 
-    def loses_race(self, nodes: Mapping[str, NodeTemplate]) -> bool:
-        """Return whether these nodes were enough only if their DaemonSet pods got there before the pending pods."""
-        return frozenset(count_types(nodes).items()) in self._lost_races
+    def find_losing_order(self, nodes: Mapping[str, NodeTemplate]) -> ArrivalOrder | None:
+        """Return an order in which these nodes failed, if they were enough when their DaemonSet pods came first."""
+        return self._lost_races.get(frozenset(count_types(nodes).items()))
 
     async def add(self, nodes: Mapping[str, NodeTemplate], order: ArrivalOrder) -> list[str]:
         """Add nodes and move the waiting pods. Return the keys of the pods that are lost on the way."""
@@ -209,8 +209,8 @@ class NodeSearch:
         if key not in self._gains:
             gains = [await self._rehearse(self._name_nodes(counts), order) for order in self._orders]
             self._gains[key] = min(gains)
-            if gains[0].is_enough and not gains[-1].is_enough:
-                self._lost_races.add(key)
+            if gains[0].is_enough and not min(gains).is_enough:
+                self._lost_races[key] = self._orders[gains.index(min(gains))]
             self._progress(1)
         return self._gains[key]
 

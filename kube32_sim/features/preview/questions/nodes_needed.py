@@ -197,17 +197,17 @@ def _list_pods_to_move(cluster: ClusterCopy, waiting: Iterable[StoredObject]) ->
 
 async def _carry_out(cluster: ClusterCopy, search: NodeSearch, nodes: Mapping[str, NodeTemplate]) -> NodesNeeded:
     """Add the nodes for good, in the order that makes them fail if there is one, and apply the manifests."""
-    loses_race = search.loses_race(nodes)
+    losing_order = search.find_losing_order(nodes)
     has_race = has_daemon_race(cluster)
     pending = list_pending(cluster)
     cluster.start_experiment()
-    lost = await search.add(nodes, ArrivalOrder.PENDING_FIRST if loses_race else ArrivalOrder.DAEMONS_FIRST)
+    lost = await search.add(nodes, losing_order or ArrivalOrder.DAEMONS_FIRST)
     pending += (record.latest for record in cluster.experiment.log.created.values() if not record.is_deleted)
     application = Application(cluster, search.manifests, expects_room=True)
     await application.run()
     result = await _describe(cluster, application, pending, nodes)
     unplaced = list(dict.fromkeys((*result.unplaced, *lost)))
-    if loses_race and has_race:
+    if losing_order and has_race:
         cluster.warnings.add(Kind.DAEMON_RACE, unplaced)
     return replace(result, unplaced=unplaced, must_arrive_together=has_race, pods_to_move=search.pods_to_move)
 

@@ -89,8 +89,9 @@ def test_nodes_needed_allows_for_pending_pods_that_fill_the_first_new_node():
     term = {"topologyKey": HOSTNAME, "labelSelector": {"matchLabels": {"app": "spread"}}}
     affinity = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
     existing = [
-        build_workload("Pod", "full", "14400Mi"),
+        build_workload("Pod", "full", "12800Mi"),
         build_workload("Deployment", "web", "4800Mi", 2),
+        build_workload("Deployment", "filler", "1600Mi"),
         build_workload("Pod", "large", "9600Mi"),
         build_workload("Deployment", "spread", "1600Mi", 3, affinity=affinity),
     ]
