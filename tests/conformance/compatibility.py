@@ -231,7 +231,7 @@ The table describes the default profile. Under `--profile kubernetes`, Endpoints
 ## Resources with behavior
 
 {description_table(RECONCILED | VIRTUAL, ["Resource", "Behavior"])}
-`metrics.k8s.io` reports the [simulated usage](simulation.md#resource-usage) of nodes and pods.
+`metrics.k8s.io` reports the [simulated usage](containers.md#resource-usage) of nodes and pods.
 
 These resources hold plain data and need no controller: {format_resources(DATA)}.
 

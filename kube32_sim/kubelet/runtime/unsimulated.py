@@ -1,6 +1,6 @@
 """Decide what a container does if its command is not simulated, and put that into words. All functions are pure.
 
-docs/reference/containers.md has the same rules as a table.
+docs/reference/containers.md summarizes the rules in a table.
 """
 
 from __future__ import annotations

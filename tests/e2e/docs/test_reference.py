@@ -146,7 +146,7 @@ def test_admission_plugin_table_is_up_to_date() -> None:
 
 
 def test_all_annotations_and_faults_are_documented() -> None:
-    text = Page("docs/reference/simulation.md").text
+    text = Page("docs/reference/containers.md").text
     documented = re.findall(r"^\| `(sim\.kube32\.io/\S+)` \| (\w+) \|", text, re.M)
     assert documented == [(name, kind) for kind, names in KNOWN_ANNOTATIONS.items() for name in names]
     assert all(f"`{fault}`" in text for fault in NODE_FAULTS | POD_FAULTS)

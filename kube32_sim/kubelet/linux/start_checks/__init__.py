@@ -10,5 +10,5 @@ Follows `pkg/kubelet/kubelet_pods.go`, `pkg/kubelet/kuberuntime` and `pkg/volume
 4. `mounts` and `process` do what runc does, on the model of the container's files in `filesystem`.
 
 The container lifecycle checks the image (`linux/images.py`) and its user just before each start.
-docs/reference/pod-start.md summarizes the rules.
+"Starting a pod" in docs/reference/containers.md gives examples.
 """
