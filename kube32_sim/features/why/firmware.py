@@ -9,7 +9,7 @@ from kube32_sim.apis import kube32
 from kube32_sim.apis.core.node_state import is_node_ready
 
 KIND = "FirmwareRollout"
-HANDSHAKE = 'follow "Firmware updates" in docs/reference/kubelet-protocol.md'
+HANDSHAKE = 'follow "Firmware updates" in docs/how-to/external-kubelet.md'
 RETRY = (
     "a failed rollout never continues; fix the cause, delete the FirmwareRollout and create it again, which skips the "
     "boards that already run the image"

@@ -104,4 +104,4 @@ def test_address_that_is_in_use_is_one_line_of_error():
 
 def test_help_and_reference_list_every_check():
     assert ", ".join(CHECKS) in Page("docs/reference/commands.md").text.replace("\n", " ")
-    assert re.findall(r"^\| `([a-z-]+)` \|", Page("docs/reference/kubelet-checks.md").text, re.M) == list(CHECKS)
+    assert re.findall(r"^\| `([a-z-]+)` \|", Page("docs/how-to/external-kubelet.md").text, re.M) == list(CHECKS)

@@ -130,7 +130,7 @@ def test_kestrel_specs_are_valid() -> None:
 
 
 def test_metrics_upload_is_accepted(http: Http) -> None:
-    (upload,) = map(json.loads, blocks(Page("docs/reference/kubelet-protocol.md").text, "json"))
+    (upload,) = map(json.loads, blocks(Page("docs/how-to/external-kubelet.md").text, "json"))
     assert http.request("POST", "/apis/metrics.k8s.io/v1beta1/nodes/desk", upload)[0] < 300
 
 

@@ -45,7 +45,7 @@ async def test_script_that_takes_no_part(fleet):
     await roll_out(fleet)
     status = await explain(fleet)
     assert "is waiting for node desk to download image" in status["problems"][0]
-    assert "kubelet-protocol.md" in status["hints"][0]
+    assert "docs/how-to/external-kubelet.md" in status["hints"][0]
 
 
 async def test_failed_rollout_has_no_deadline_and_says_how_to_retry(fleet):
