@@ -1,4 +1,4 @@
-"""Schemas of `schedulingpreviews`, served by `features/preview/resource` (see docs/reference/preview.md)."""
+"""Schemas of `schedulingpreviews`, served by `features/preview/resource` (see docs/how-to/preview.md)."""
 
 from __future__ import annotations
 

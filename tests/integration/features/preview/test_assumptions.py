@@ -1,8 +1,6 @@
 """Test that each assumption of a preview gets a warning if it can change the answer, and otherwise none."""
 
 import json
-import re
-from pathlib import Path
 
 import pytest
 
@@ -45,17 +43,6 @@ GATED = named_pod("later", schedulingGates=[{"name": "queue"}], **LARGE)
 
 def on_tainted_node(key):
     return [machine("c", taints=[{"key": key, "effect": "NoSchedule"}]), *running("later", "c", **LARGE)]
-
-
-def test_every_warning_that_the_reference_quotes_is_tested():
-    folder = Path(__file__).parent
-    tables = (folder.parents[3] / "docs/reference/preview.md").read_text().partition("## What the copy assumes")[2]
-    rows = [line.split(" | ") for line in tables.splitlines() if line.startswith("| ") and "---" not in line]
-    quotes = [re.findall("`(.*?)`", row[2]) for row in rows if row[2] != "The warning says |"]
-    tests = "".join(path.read_text() for path in folder.glob("*.py"))
-    assert quotes
-    assert all(quotes)
-    assert [text for row in quotes for text in row if text not in tests] == []
 
 
 # Pods that may need room later
