@@ -8,8 +8,9 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from dataclasses import dataclass
+from http.client import HTTPConnection
 from typing import Unpack
 
 import orjson
@@ -57,6 +58,17 @@ class Run:
             )
         check(process.returncode in exit_codes, process.stderr)
         return process.stdout
+
+
+def send(kube32: Kube32, method: str, path: str, body: object = None, **headers: str) -> bytes:
+    """Send a request over HTTP, and return the body of its response."""
+    headers = {"Content-Type": "application/json"} | {name.replace("_", "-"): text for name, text in headers.items()}
+    with closing(HTTPConnection("127.0.0.1", kube32.port)) as connection:
+        connection.request(method, path, None if body is None else orjson.dumps(body), headers)
+        response = connection.getresponse()
+        content = response.read()
+    check(response.status < 300, f"{method} {path}: {content[:500]!r}")
+    return content
 
 
 def _read_cpu_seconds() -> float:

@@ -4,9 +4,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 
-from kubernetes import client, config
-
-from benchmarks.growth.case import Run, case, check
+from benchmarks.growth.case import Run, case, check, send
 from benchmarks.growth.objects import build_pod, build_template, build_workload, count_nodes
 
 
@@ -42,8 +40,8 @@ def wait_for_pods_that_finish_in_turn(run: Run) -> None:
 @case("requests", 100, "pods")
 def look_up_the_requests_for_each_pod(run: Run) -> None:
     names = [f"app-{number}" for number in range(run.size)]
-    with run.cluster(nodes=0) as kube32, config.new_client_from_config(kube32.kubeconfig) as api:
+    with run.cluster(nodes=0) as kube32:
         for name in names:
-            client.CoreV1Api(api).create_namespaced_pod("default", build_pod(name, build_template()))
+            send(kube32, "POST", "/api/v1/namespaces/default/pods", build_pod(name, build_template()))
         with run.timed():
             check(all(kube32.requests("create", f"pod/{name}") for name in names), "a request is missing")

@@ -5,9 +5,7 @@ from __future__ import annotations
 from functools import partial
 from typing import Literal
 
-from kubernetes import client, config
-
-from benchmarks.growth.case import Run, case, check
+from benchmarks.growth.case import Run, case, check, send
 from benchmarks.growth.objects import LABELS, build_object, build_pod, build_template, build_workload, count_nodes
 
 Profile = Literal["kube32", "kubernetes"]
@@ -68,10 +66,7 @@ case("statefulset", 40, "pods")(partial(update_workload, "kubernetes", "Stateful
 @case("evict", 90, "pods")
 def evict_under_a_budget(run: Run) -> None:
     budget = {"maxUnavailable": "100%", "selector": {"matchLabels": LABELS}}
-    with (
-        run.cluster(profile="kubernetes", nodes=count_nodes(run.size)) as kube32,
-        config.new_client_from_config(kube32.kubeconfig) as api,
-    ):
+    with run.cluster(profile="kubernetes", nodes=count_nodes(run.size)) as kube32:
         kube32.apply(build_workload("Deployment", build_template(), replicas=run.size))
         kube32.apply(build_object("policy/v1", "PodDisruptionBudget", "app", spec=budget))
         kube32.wait_for("deployment/app", "rollout")
@@ -79,7 +74,5 @@ def evict_under_a_budget(run: Run) -> None:
         with run.timed():
             for name in names[::2]:
                 eviction = build_object("policy/v1", "Eviction", name)
-                client.CoreV1Api(api).create_namespaced_pod_eviction(
-                    name, "default", eviction, _preload_content=False
-                ).read()
+                send(kube32, "POST", f"/api/v1/namespaces/default/pods/{name}/eviction", eviction)
                 kube32.settle()

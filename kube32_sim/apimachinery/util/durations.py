@@ -37,7 +37,7 @@ def parse_go_duration(text: str, *, max_nanoseconds: float = MAX_GO_NANOSECONDS)
     if rest == "0":
         return 0
     limit = max_nanoseconds + 1 if text.startswith("-") else max_nanoseconds
-    nanoseconds = 0
+    nanoseconds: int = 0
     for part in _PART.finditer(rest):
         whole, fraction, unit = part.groups()
         if not (whole or fraction) or float(whole or 0) > limit + 1:
