@@ -111,6 +111,12 @@ class LabelSelector:
         self.text = ",".join(str(requirement) for requirement in self.requirements)
         self.matches = combine_predicates(_build_predicates(self.requirements))
 
+    def __eq__(self, other: object) -> bool:
+        return type(other) is type(self) and self.text == other.text
+
+    def __hash__(self) -> int:
+        return hash(self.text)
+
     def __repr__(self) -> str:
         return f"LabelSelector({self.text!r})"
 

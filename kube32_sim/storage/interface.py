@@ -20,6 +20,7 @@ from kube32_sim.apimachinery.types import GroupResource, JsonObject
 
 if TYPE_CHECKING:
     from kube32_sim.apimachinery.resources import ResourceType
+    from kube32_sim.storage.changes import ChangeLog
     from kube32_sim.storage.objects import EncodedObject, Event, Heartbeat, StoredObject
     from kube32_sim.storage.skipped_writes import SkippedWrites
 
@@ -108,6 +109,9 @@ class Store(Protocol):
 
     def list_by_owner(self, uid: str) -> Sequence[StoredObject]:
         """Return the objects of any type that have an owner reference to `uid`."""
+
+    def get_changes(self, group_resource: GroupResource) -> ChangeLog:
+        """Return the log of a type's changes. It is another object if the type has been dropped meanwhile."""
 
     def get_by_uid(self, uid: str) -> StoredObject | None: ...
 

@@ -24,6 +24,7 @@ from kube32_sim.apimachinery.group_resources import EVENTS
 from kube32_sim.apimachinery.meta import build_field_reader
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
+from kube32_sim.storage.changes import ChangeLog
 from kube32_sim.storage.compression import COMPRESSION_THRESHOLDS, CompressedObject, Compressor
 from kube32_sim.storage.foreign_revisions import ForeignRevisions
 from kube32_sim.storage.interface import (
@@ -55,6 +56,7 @@ class Bucket:
         self.objects: SortedDict = SortedDict()
         self.indexes: FieldIndexes = {}  # the objects with each (field, value), by key
         self.events: deque[Event] = deque()
+        self.changes = ChangeLog()
         self.oldest_revision = 0
 
     def update_type(self, resource_type: ResourceType) -> None:
@@ -70,10 +72,12 @@ class Bucket:
                 self._unindex(previous, field)
             self.indexes.setdefault((field, value), {})[stored.key] = stored
         self.objects[stored.key] = stored
+        self.changes.add(stored.key)
 
     def replace(self, stored: StoredObject) -> None:
         """Replace an existing object with a new revision, whose indexed fields must be unchanged."""
         dict.__setitem__(self.objects, stored.key, stored)  # bypass SortedDict: the key order is unchanged
+        self.changes.add(stored.key)
         for field in self.resource_type.indexed_fields:
             self.indexes[field, stored.get_field_value(field)][stored.key] = stored
 
@@ -81,6 +85,7 @@ class Bucket:
         for field in self.resource_type.indexed_fields:
             self._unindex(stored, field)
         del self.objects[stored.key]
+        self.changes.add(stored.key)
 
     def _unindex(self, stored: StoredObject, field: str) -> None:
         entries = self.indexes[field, stored.get_field_value(field)]
@@ -314,6 +319,9 @@ class MemoryStore:
 
     def list_by_owner(self, uid: str) -> Sequence[StoredObject]:
         return list(self._owned.get(uid, {}).values())
+
+    def get_changes(self, group_resource: GroupResource) -> ChangeLog:
+        return self.get_bucket(group_resource).changes
 
     def get_by_uid(self, uid: str) -> StoredObject | None:
         return self._uids.get(uid)

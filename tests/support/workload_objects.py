@@ -10,6 +10,7 @@ from kube32_controllers.upstream.daemonset import controller as daemonsets
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.apimachinery.selectors import EVERYTHING
 from kube32_sim.client.runtime.controller import Patch
+from kube32_sim.client.runtime.groups import Groups
 from tests.support.objects import stored_pod
 
 NOW = 1_767_225_600.0
@@ -84,6 +85,9 @@ class FakeLazyObject:
 
     def __init__(self, obj):
         self.name, self.labels = obj["metadata"]["name"], obj["metadata"].get("labels", {})
+        self.namespace = obj["metadata"].get("namespace", "")
+        self.key = f"{self.namespace}/{self.name}"
+        self.owners = [owner["uid"] for owner in obj["metadata"].get("ownerReferences", [])]
         self.get_object = lambda: obj
         self.summarize = lambda function: function(obj)
 
@@ -119,6 +123,19 @@ class FakeLister:
 
     def select_owned(self, resource, uid):
         return [FakeLazyObject(obj) for obj in self.list_owned(resource, uid)]
+
+    def decode(self, objects):
+        return [obj.get_object() for obj in objects]
+
+    def list_changed(self, scope):
+        return list(filter(scope.contains, map(FakeLazyObject, self.list(scope.resource))))
+
+    def group(self, scope, classify):
+        members = {obj.key: obj for obj in self.list_changed(scope)}
+        groups = Groups(classify, members.get)
+        for obj in members.values():
+            groups.put(obj)
+        return groups
 
     def list_by_field(self, resource, field, value):
         assert field == "spec.nodeName"

@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import lru_cache
+from operator import attrgetter
 from typing import NamedTuple
 
 from kube32_controllers.common.util.pod_conditions import with_condition
@@ -34,7 +35,9 @@ from kube32_sim.client.runtime.controller import (
     Update,
     build_object_reference,
 )
+from kube32_sim.client.runtime.groups import Scope
 from kube32_sim.client.runtime.lister import prefetch_summaries
+from kube32_sim.storage.objects import StoredObject
 
 COMPONENT = "controllermanager"
 DELETION_TIMEOUT = 120.0  # seconds until an evicted pod that was not deleted counts as healthy again
@@ -59,13 +62,17 @@ _intern_owner = lru_cache(maxsize=1024)(Owner)  # The summaries of sibling pods 
 
 
 class PodSummary(NamedTuple):
-    """The attributes of a pod that budgets depend on. `moving` is true if a Checkpoint is moving the pod."""
+    """The attributes of a pod that budgets depend on. `moving` is true if a Checkpoint is moving the pod.
+
+    One summary can stand for `number` pods that differ only in their names, of which it has the first.
+    """
 
     name: str
     ready: bool
     terminating: bool
     moving: bool
     owner: Owner | None
+    number: int = 1
 
 
 def summarize_pod(pod: JsonObject) -> PodSummary:
@@ -76,6 +83,24 @@ def summarize_pod(pod: JsonObject) -> PodSummary:
         moving=RESTORE_FROM in get_annotations(pod),
         owner=_find_owner(pod),
     )
+
+
+def _classify_pod(stored: StoredObject) -> PodSummary:
+    return stored.summarize(summarize_pod)._replace(name="")
+
+
+def _list_summaries(budget: JsonObject, lister: Lister) -> list[PodSummary]:
+    """Summarize a budget's pods in order of name. Only those in `disruptedPods` need a summary of their own."""
+    groups = lister.group(_get_scope(budget), _classify_pod)
+    disrupted = (budget.get("status") or {}).get("disruptedPods") or ()
+    keys = {f"{budget['metadata']['namespace']}/{name}" for name in disrupted}
+    samples = [*groups.iter_samples(without=keys), *((groups[key], 1) for key in keys if key in groups)]
+    pods = (stored.summarize(summarize_pod)._replace(number=number) for stored, number in samples)
+    return sorted(pods, key=attrgetter("name"))
+
+
+def _get_scope(budget: JsonObject) -> Scope:
+    return Scope(PODS, budget["metadata"]["namespace"], selector=_parse_selector(budget))
 
 
 def _find_owner(obj: JsonObject) -> Owner | None:
@@ -128,7 +153,7 @@ def reconcile_budget(budget: JsonObject, pods: Sequence[PodSummary], scales: Sca
         if expected.unmanaged:
             message = _UNMANAGED_MESSAGE.format(format_go_selector(budget["spec"]["selector"]))
             events.append(Emit(reference, "Warning", "UnmanagedPods", message, COMPONENT))
-        healthy = sum(pod.ready and not pod.terminating and pod.name not in disrupted for pod in pods)
+        healthy = sum(pod.number for pod in pods if pod.ready and not pod.terminating and pod.name not in disrupted)
         status = calculate_status(budget, expected, healthy, disrupted, now)
     if status == old:
         return ReconcileResult(tuple(event for event in events if event.type == "Warning"), requeue_at)
@@ -175,7 +200,7 @@ def count_expected_pods(spec: JsonObject, pods: Sequence[PodSummary], scales: Sc
         return ExpectedCounts(pods=count, healthy=healthy, unmanaged=unmanaged)
     if min_available is None:
         return ExpectedCounts(pods=0, healthy=0)
-    return ExpectedCounts(pods=len(pods), healthy=min_available)
+    return ExpectedCounts(pods=sum(pod.number for pod in pods), healthy=min_available)
 
 
 def compute_expected_scale(pods: Iterable[PodSummary], scales: ScaleByUid) -> tuple[int, bool]:
@@ -269,14 +294,14 @@ class DisruptionController(Controller):
         budget = lister.get(BUDGETS, namespace, name)
         if budget is None:
             return ()
-        return prefetch_summaries(lister.select(PODS, namespace, _parse_selector(budget)), summarize_pod)
+        return prefetch_summaries(lister.list_changed(_get_scope(budget)), summarize_pod)
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         namespace, _, name = key.partition("/")
         budget = lister.get(BUDGETS, namespace, name)
         if budget is None:
             return ReconcileResult()
-        pods = [pod.summarize(summarize_pod) for pod in lister.select(PODS, namespace, _parse_selector(budget))]
+        pods = _list_summaries(budget, lister)
         owners = filter(None, dict.fromkeys(pod.owner for pod in pods))
         scales = {owner.uid: scale for owner in owners if (scale := self._get_scale(owner, namespace, lister))}
         result = reconcile_budget(budget, pods, scales, now)

@@ -2,27 +2,35 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from functools import partial
 from itertools import islice
+from typing import NamedTuple
 
 from kube32_controllers.common.util.pod_control import (
     BURST,
+    OwnerGetter,
     WorkloadKey,
-    build_owned_pods_query,
     build_owner_deleted_cause,
     build_pod_deletion,
     find_orphaned_pods,
     get_owner_key,
+    get_pod_scope,
     get_workload_key,
     is_namespace_terminating,
 )
+from kube32_controllers.common.util.pod_summaries import prefetch_pod_summaries
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.apimachinery.meta import get_controller_of
+from kube32_sim.apimachinery.selectors import EVERYTHING, LabelSelector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause
-from kube32_sim.apis.core.pod.state import is_terminating
+from kube32_sim.apis.core.pod.state import is_finished, is_terminating
 from kube32_sim.client import JOBS, PODS, Resource
 from kube32_sim.client.runtime.controller import Action, Controller, Lister, Patch, ReconcileResult
+from kube32_sim.client.runtime.groups import Groups
+from kube32_sim.storage.objects import StoredObject
 
 COMPONENT = "job-controller"
 CONTROLLER_NAME = "kubernetes.io/job-controller"
@@ -97,6 +105,47 @@ def _plan_orphan_cleanup(pods: Iterable[JsonObject], cause: Cause | None = None)
             yield build_pod_deletion(pod, cause)
 
 
+class SettledState(NamedTuple):
+    """The phase of a pod that has finished and needs no more action, and the minute in which it finished."""
+
+    phase: str
+    minute: int
+
+
+UNSETTLED = SettledState("", 0)
+
+
+class _SettledPod(NamedTuple):
+    owner: tuple[str, str, str]
+    state: SettledState
+
+
+def summarize_settled_pod(
+    pod: JsonObject, get_owner: OwnerGetter, get_finish_time: Callable[[JsonObject], float] = lambda pod: 0
+) -> _SettledPod | None:
+    """Summarize a pod that has finished and needs no more action. Return None for any other."""
+    owner = get_owner(pod)
+    if owner is None or not is_finished(pod) or is_terminating(pod) or has_tracking_finalizer(pod):
+        return None
+    state = SettledState(pod["status"]["phase"], int(get_finish_time(pod) // 60))
+    return _SettledPod((owner["kind"], owner["name"], owner["uid"]), state)
+
+
+@dataclass(frozen=True, slots=True)
+class _SettledPodClassifier:
+    """Sets a Job's settled pods apart. In a long Job they are nearly all, and reading them would take the most time."""
+
+    summarize: Callable[[JsonObject], _SettledPod | None]
+    owner: tuple[str, str, str]
+    selector: LabelSelector
+
+    def __call__(self, stored: StoredObject) -> SettledState:
+        pod = stored.summarize(self.summarize)
+        if pod is None or pod.owner != self.owner or not self.selector.matches(stored.labels):
+            return UNSETTLED
+        return pod.state
+
+
 class JobController(Controller):
     """Reconciles each Job with a profile's `sync`, and cleans up the pods that Jobs leave behind.
 
@@ -104,8 +153,24 @@ class JobController(Controller):
     """
 
     watches: tuple[Resource, ...] = (JOBS, PODS)
-    sync: staticmethod[[JsonObject, Iterable[JsonObject], float], ReconcileResult]
     get_owner = staticmethod(get_controller_of)
+    summarize = staticmethod(partial(summarize_settled_pod, get_owner=get_controller_of))
+
+    def sync(self, job: JsonObject, lister: Lister, now: float) -> ReconcileResult:
+        """Return the actions for an existing Job."""
+        raise NotImplementedError
+
+    def group_pods(self, job: JsonObject, lister: Lister) -> Groups[SettledState]:
+        owner = ("Job", job["metadata"]["name"], job["metadata"]["uid"])
+        return lister.group(get_pod_scope(job), _SettledPodClassifier(self.summarize, owner, self.get_selector(job)))
+
+    def get_selector(self, job: JsonObject) -> LabelSelector:
+        """Return the selector that a pod must match to stay with its Job."""
+        return EVERYTHING
+
+    def select_pods(self, job: JsonObject, lister: Lister) -> Sequence[StoredObject]:
+        """Return the pods that `sync` has to read. Of the others, it needs only the number."""
+        return self.group_pods(job, lister).select(lambda state: state == UNSETTLED)
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         if resource == JOBS:
@@ -117,8 +182,15 @@ class JobController(Controller):
         pod_key = WorkloadKey(metadata["namespace"], pod_name=metadata["name"])
         return (str(pod_key),) if has_tracking_finalizer(obj) else ()
 
-    def get_prefetch_target(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
-        return build_owned_pods_query(JOBS, key, lister)
+    def prepare(self, key: str, lister: Lister) -> Iterable[object]:
+        return prefetch_pod_summaries(JOBS, key, lister, self.summarize)
+
+    def select_prefetched(self, key: str, lister: Lister) -> Sequence[StoredObject]:
+        target = WorkloadKey.parse(key)
+        if target.deleted_uid:
+            return lister.select_owned(PODS, target.deleted_uid)
+        job = lister.get(JOBS, target.namespace, target.name)
+        return () if job is None else self.select_pods(job, lister)
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         target = WorkloadKey.parse(key)
@@ -131,11 +203,11 @@ class JobController(Controller):
         job = lister.get(JOBS, target.namespace, target.name)
         if job is None:
             return ReconcileResult()
-        pods = lister.list_owned(PODS, job["metadata"]["uid"])
         if is_namespace_terminating(lister, target.namespace):  # Create nothing, but do not block the deletion of pods.
+            pods = lister.decode(self.select_pods(job, lister))
             tracked = (pod for pod in pods if has_tracking_finalizer(pod) and "deletionTimestamp" in pod["metadata"])
             return ReconcileResult(tuple(map(build_remove_finalizer_patch, tracked)))
-        return self.sync(job, pods, now)
+        return self.sync(job, lister, now)
 
     def _reconcile_orphan(self, pod: JsonObject | None) -> ReconcileResult:
         if pod is None or not has_tracking_finalizer(pod):

@@ -53,7 +53,7 @@ def reconcile_deployment(deployment: JsonObject, pods: Sequence[WorkloadPod], no
         return ReconcileResult(tuple(build_status_patches(DEPLOYMENTS, deployment, status)))
     desired = deployment["spec"].get("replicas", 1)
     missing = desired - len(active)
-    budget = compute_creation_budget(deployment, desired, [pod.node for pod in active])
+    budget = compute_creation_budget(deployment, desired, pods=len(active), unbound=sum(not pod.node for pod in active))
     reference = build_object_reference("apps/v1", "Deployment", deployment)
     name = reference["name"]
     cause = _build_scaling_cause(deployment, len(active), len(stale))

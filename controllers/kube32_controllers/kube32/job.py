@@ -6,6 +6,7 @@ Only existing pods are counted, so deleting a finished pod lowers its Job's succ
 from __future__ import annotations
 
 from collections.abc import Iterable
+from functools import partial
 
 from kube32_controllers.common.job import (
     BACKOFF_LIMIT_EXCEEDED,
@@ -16,6 +17,7 @@ from kube32_controllers.common.job import (
     ensure_condition,
     find_finished_condition,
     has_tracking_finalizer,
+    summarize_settled_pod,
 )
 from kube32_controllers.common.util.pod_control import (
     BURST,
@@ -33,7 +35,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
 from kube32_sim.apis.core.pod.state import is_active, is_ready, is_terminating
 from kube32_sim.client import JOBS
-from kube32_sim.client.runtime.controller import Action, Emit, ReconcileResult, build_object_reference
+from kube32_sim.client.runtime.controller import Action, Emit, Lister, ReconcileResult, build_object_reference
 
 
 def _get_completions(job: JsonObject) -> int:
@@ -54,8 +56,10 @@ def build_pod(job: JsonObject, reference: JsonObject) -> JsonObject:
     return pod
 
 
-def reconcile_job(job: JsonObject, pods: Iterable[JsonObject], now: float) -> ReconcileResult:
-    """Compute the actions for a Job, given the pods that it owns.
+def reconcile_job(
+    job: JsonObject, pods: Iterable[JsonObject], now: float, *, also_succeeded: int = 0, also_failed: int = 0
+) -> ReconcileResult:
+    """Compute the actions for a Job, given the pods that it owns. Settled pods may be passed as numbers instead.
 
     1. Count the pods, and decide whether the Job has completed or failed.
     2. Create the missing pods of an unfinished Job, or delete the active pods of a failed one.
@@ -64,8 +68,8 @@ def reconcile_job(job: JsonObject, pods: Iterable[JsonObject], now: float) -> Re
     owned = filter_owned_pods(pods, "Job", job["metadata"], get_controller_or_first_owner)
     active = list(filter(is_active, owned))
     phases = [pod.get("status", {}).get("phase") for pod in owned if not is_terminating(pod)]
-    succeeded = phases.count("Succeeded")
-    failed = phases.count("Failed")
+    succeeded = phases.count("Succeeded") + also_succeeded
+    failed = phases.count("Failed") + also_failed
     reference = build_object_reference("batch/v1", "Job", job)
     trigger = build_cause_ref("Job", job)
     status = dict(job.get("status", {}))
@@ -80,7 +84,8 @@ def reconcile_job(job: JsonObject, pods: Iterable[JsonObject], now: float) -> Re
     created = 0
     if outcome is None and not is_terminating(job):
         desired = compute_desired_active_count(job, succeeded)
-        budget = compute_creation_budget(job, desired, [pod["spec"].get("nodeName", "") for pod in active])
+        unbound = sum(not pod["spec"].get("nodeName") for pod in active)
+        budget = compute_creation_budget(job, desired, pods=len(active), unbound=unbound)
         created = max(0, min(desired - len(active), budget.pods))
         summary = f"Job {trigger.name} wants {pluralize(desired, 'pod')} to run and has {len(active)}"
         cause = Cause(COMPONENT, "Missing", f"{summary} ({succeeded} succeeded, {failed} failed)", trigger)
@@ -125,5 +130,15 @@ def _update_outcome(job: JsonObject, status: JsonObject, *, succeeded: int, fail
 class Kube32JobController(JobController):
     """Reconciles Jobs as kube32 does."""
 
-    sync = staticmethod(reconcile_job)
     get_owner = staticmethod(get_controller_or_first_owner)
+    summarize = staticmethod(partial(summarize_settled_pod, get_owner=get_controller_or_first_owner))
+
+    def sync(self, job: JsonObject, lister: Lister, now: float) -> ReconcileResult:
+        groups = self.group_pods(job, lister)
+        return reconcile_job(
+            job,
+            lister.decode(self.select_pods(job, lister)),
+            now,
+            also_succeeded=groups.count(lambda state: state.phase == "Succeeded"),
+            also_failed=groups.count(lambda state: state.phase == "Failed"),
+        )

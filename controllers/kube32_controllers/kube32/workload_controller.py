@@ -20,6 +20,7 @@ from kube32_controllers.kube32.ownership import get_controller_or_first_owner
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import PODS, Resource
 from kube32_sim.client.runtime.controller import Controller, Lister, Patch, ReconcileResult
+from kube32_sim.storage.objects import StoredObject
 
 
 def resize_hash(value: str, length: int) -> str:
@@ -85,9 +86,9 @@ class Kube32WorkloadController(Controller):
         key = get_owner_key(obj, self.resource, "apps", self.kind, lister, get_controller_or_first_owner)
         return (key,) if key is not None else ()
 
-    def get_prefetch_target(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
+    def select_prefetched(self, key: str, lister: Lister) -> Sequence[StoredObject]:
         deleted_uid = WorkloadKey.parse(key).deleted_uid
-        return (PODS, deleted_uid) if deleted_uid else None
+        return lister.select_owned(PODS, deleted_uid) if deleted_uid else ()
 
     def prepare(self, key: str, lister: Lister) -> Iterable[object]:
         return prefetch_pod_summaries(self.resource, key, lister, self.summarize)

@@ -6,7 +6,7 @@ Follows `pkg/controller/replicaset` and `pkg/controller/replication` of Kubernet
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from dataclasses import replace
 
 from kube32_controllers.common.util.ownership import MIN_AGE, PodSetController
@@ -20,6 +20,7 @@ from kube32_controllers.common.util.pod_control import (
     get_creation_time,
     get_workload,
 )
+from kube32_controllers.common.util.pod_states import PodState
 from kube32_controllers.common.util.pod_summaries import WorkloadPod, list_available_times
 from kube32_controllers.common.util.status import build_status_patch
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
@@ -29,6 +30,7 @@ from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
 from kube32_sim.apis.core.pod.state import is_active, is_terminating
 from kube32_sim.client import REPLICA_SETS, REPLICATION_CONTROLLERS
 from kube32_sim.client.runtime.controller import Action, Lister, Patch, ReconcileResult, build_object_reference
+from kube32_sim.client.runtime.groups import Groups
 
 REPLICA_FAILURE = "ReplicaFailure"  # condition type, set while the API rejects pod creations or deletions
 MAX_BACKOFF = 300  # seconds
@@ -47,29 +49,33 @@ class ReplicaSetController(PodSetController):
         owner = get_workload(self.resource, key, lister)
         if owner is None:
             return ReconcileResult()
-        pods = self.list_pods(owner, lister)
-        active = _filter_active(pods)
-        orphans, mismatched = self.find_pod_ownership_changes(owner, active, lister)
+        pods = self.group_pods(owner, lister, now)
+        unselected = self.select_pods(pods, lambda pod: pod.is_active and not pod.is_selected)
+        orphans, mismatched = self.find_pod_ownership_changes(owner, unselected, lister)
         if claims := self.build_pod_ownership_patches(owner, list(filter(is_active, orphans)), mismatched, now):
             return ReconcileResult(claims)
 
-        min_ready = owner["spec"].get("minReadySeconds", 0)
-        available = sum(pod.is_available(min_ready, now) for pod in active)
-        due = list_available_times(active, min_ready)
+        active = pods.count(lambda pod: pod.is_active)
+        unavailable = self.select_pods(pods, lambda pod: pod.is_active and pod.awaits_availability)
+        due = list_available_times(unavailable, owner["spec"].get("minReadySeconds", 0))
         due += [get_creation_time(pod) + MIN_AGE for pod in mismatched]  # when they can be released
-        missing = 0 if is_terminating(owner) else owner["spec"]["replicas"] - len(active)
+        missing = 0 if is_terminating(owner) else owner["spec"]["replicas"] - active
         actions: list[Action] = []
         if missing > 0:
-            delayed, retry_at = _compute_replacement_backoff(pods, now)
+            finished = self.select_pods(pods, lambda pod: pod.is_finished and not pod.is_terminating)
+            delayed, retry_at = _compute_replacement_backoff(finished, now)
             due.append(retry_at)
-            budget = compute_creation_budget(owner, owner["spec"]["replicas"], [pod.node for pod in active])
+            unbound = pods.count(lambda pod: pod.is_active and not pod.is_bound)
+            budget = compute_creation_budget(owner, owner["spec"]["replicas"], pods=active, unbound=unbound)
             # Subtract last, or a large ReplicaSet would replace rejected pods without ever backing off.
             count = min(missing, budget.pods) - delayed
-            actions = self._plan_pod_creations(owner, len(active), count, budget.rejection)
+            actions = self._plan_pod_creations(owner, active, count, budget.rejection)
         elif missing < 0:
-            ranked = rank_for_deletion(active, self._list_related_pods(owner, lister), now)
-            actions = self._plan_pod_deletions(owner, len(active), ranked[: min(-missing, BURST)])
-        counts = self._count_pods(owner, pods, active, available)
+            ranked = rank_for_deletion(
+                _filter_active(self.list_pods(owner, lister)), self._list_related_pods(owner, lister), now
+            )
+            actions = self._plan_pod_deletions(owner, active, ranked[: min(-missing, BURST)])
+        counts = self._count_pods(owner, pods)
         status = self._build_status_patch(owner, counts, "FailedCreate" if missing > 0 else "FailedDelete", now)
         if actions or status.patch:  # Even an empty patch is needed to report a failed action.
             actions.append(status)
@@ -112,19 +118,16 @@ class ReplicaSetController(PodSetController):
         siblings = lister.list_owned(self.resource, parent["uid"]) if parent else ()
         return _filter_active(pod for sibling in siblings for pod in self.list_pods(sibling, lister))
 
-    def _count_pods(
-        self, owner: JsonObject, pods: Sequence[WorkloadPod], active: Sequence[WorkloadPod], available: int
-    ) -> JsonObject:
-        labels = owner["spec"]["template"].get("metadata", {}).get("labels", {}).items()
+    def _count_pods(self, owner: JsonObject, pods: Groups[PodState]) -> JsonObject:
         counts = {
             "observedGeneration": owner["metadata"].get("generation"),
-            "replicas": len(active),
-            "fullyLabeledReplicas": sum(labels <= pod.labels.items() for pod in active) or None,
-            "readyReplicas": sum(pod.is_ready for pod in active) or None,
-            "availableReplicas": available or None,
+            "replicas": pods.count(lambda pod: pod.is_active),
+            "fullyLabeledReplicas": pods.count(lambda pod: pod.is_active and pod.is_fully_labeled) or None,
+            "readyReplicas": pods.count(lambda pod: pod.is_active and pod.is_ready) or None,
+            "availableReplicas": pods.count(lambda pod: pod.is_active and pod.is_available) or None,
         }
         if self.resource == REPLICA_SETS:
-            counts["terminatingReplicas"] = sum(pod.is_terminating and not pod.is_finished for pod in pods)
+            counts["terminatingReplicas"] = pods.count(lambda pod: pod.is_terminating and not pod.is_finished)
         return counts
 
     def _build_status_patch(self, owner: JsonObject, counts: JsonObject, failure_reason: str, now: float) -> Patch:
@@ -186,13 +189,13 @@ def _filter_active(pods: Iterable[WorkloadPod]) -> list[WorkloadPod]:
     return [pod for pod in pods if not pod.is_terminating and not pod.is_finished]
 
 
-def _compute_replacement_backoff(pods: Iterable[WorkloadPod], now: float) -> tuple[int, float | None]:
+def _compute_replacement_backoff(finished: Iterable[WorkloadPod], now: float) -> tuple[int, float | None]:
     """Return how many replacements for finished pods must be delayed, and the Unix time at which the delay ends.
 
     Return (0, None) if there is no backoff. Kubernetes relies on its client's rate limit instead, but without a
     backoff, a kubelet that rejects every pod would stall a virtual clock.
     """
-    attempts = Counter(pod.created for pod in pods if pod.is_finished and not pod.is_terminating)
+    attempts = Counter(pod.created for pod in finished)
     if not attempts:
         return 0, None
     latest = max(attempts)

@@ -15,6 +15,7 @@ from kube32_sim.apimachinery.selectors import EVERYTHING, LabelSelector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause
 from kube32_sim.client import Resource
+from kube32_sim.client.runtime.groups import Classifier, Groups, K, Scope
 from kube32_sim.client.runtime.lister import StoreLister
 from kube32_sim.storage.objects import Event, StoredObject
 
@@ -181,6 +182,18 @@ class Lister(Protocol):
     def select_owned(self, resource: Resource, uid: str) -> Sequence[StoredObject]:
         """Return the same objects as `list_owned`, without decoding them."""
 
+    def decode(self, objects: Iterable[StoredObject]) -> Sequence[JsonObject]:
+        """Decode objects, unless `Controller.select_prefetched` has had that done."""
+
+    def group(self, scope: Scope, classify: Classifier[K]) -> Groups[K]:
+        """Return the current objects of a scope by class, for use until the next write.
+
+        Only the objects that have changed since the last call with equal arguments are classified.
+        """
+
+    def list_changed(self, scope: Scope) -> Sequence[StoredObject]:
+        """Return at least those objects of a scope that are new or have changed since the last such call."""
+
     def list_by_field(self, resource: Resource, field: str, value: str) -> Sequence[JsonObject]:
         """Look up objects in a field index, such as pods by `spec.nodeName`."""
 
@@ -220,12 +233,9 @@ class Controller(Protocol):
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         """Return the actions that reconcile one key, without applying them."""
 
-    def get_prefetch_target(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
-        """Return the resource and owner UID of the objects that the runner should prefetch for `key`.
-
-        These are the arguments that `reconcile` will pass to `Lister.list_owned`. None disables prefetching.
-        """
-        return None
+    def select_prefetched(self, key: str, lister: Lister) -> Sequence[StoredObject]:
+        """Return the objects that `reconcile` will decode for `key`. The runner decodes them first, in batches."""
+        return ()
 
     def prepare(self, key: str, lister: Lister) -> Iterable[object]:
         """Fill the caches that `reconcile` will read for `key`, yielding once for each object that was decoded.

@@ -212,10 +212,11 @@ class ControllerRunner:
         self._retries.begin_attempt(key)
         try:
             await self._prepare(key)
-            owned = self._controller.get_prefetch_target(key, self._informer)
+            select = partial(self._controller.select_prefetched, key, self._informer)
+            is_large = len(select()) > DECODE_BATCH_SIZE
             # A collection that scans thousands of prefetched objects would block for seconds and free none of them.
-            with nullcontext() if owned is None else pause_gc():
-                lister = self._informer if owned is None else await self._informer.prefetch_owned(*owned)
+            with pause_gc() if is_large else nullcontext():
+                lister = await self._informer.prefetch(select) if is_large else self._informer
                 await self._informer.wait_until_complete()
                 now, before = self._clock.now(), self._clock.monotonic()
                 result = self._controller.reconcile(key, lister, now)

@@ -10,7 +10,8 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 
 from kube32_controllers.common.util.pod_conditions import get_taint_eviction_time
-from kube32_controllers.common.util.pod_control import BURST, get_creation_time
+from kube32_controllers.common.util.pod_control import BURST, get_creation_time, get_pod_scope
+from kube32_controllers.common.util.pod_states import PodClassifier, PodState
 from kube32_controllers.common.util.pod_summaries import WorkloadPod, prefetch_pod_summaries, summarize_workload_pod
 from kube32_sim.apimachinery.meta import get_controller_of, get_labels
 from kube32_sim.apimachinery.selectors import LabelSelector, compile_label_selector, compile_map_selector
@@ -18,6 +19,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
 from kube32_sim.client import PODS, REPLICATION_CONTROLLERS, Resource
 from kube32_sim.client.runtime.controller import Action, Controller, Create, Lister, Patch, ReconcileResult
+from kube32_sim.client.runtime.groups import Groups
 
 MIN_AGE = 1.0
 """Age in seconds below which controllers may postpone releasing or replacing a dependent.
@@ -80,9 +82,7 @@ class AdoptingController(Controller):
             return ()
         orphans[name] = labels
         owners = lister.list(self.resource, namespace)
-        return [
-            f"{namespace}/{item['metadata']['name']}" for item in owners if self._get_selector(item).matches(labels)
-        ]
+        return [f"{namespace}/{item['metadata']['name']}" for item in owners if self.get_selector(item).matches(labels)]
 
     def list_controlled(self, owner: JsonObject, lister: Lister) -> list[JsonObject]:
         """Return the dependents whose controller is `owner`."""
@@ -99,7 +99,7 @@ class AdoptingController(Controller):
         """
         if "deletionTimestamp" in owner["metadata"]:
             return [], []
-        matches = self._get_selector(owner).matches
+        matches = self.get_selector(owner).matches
         namespace = owner["metadata"]["namespace"]
         names = sorted(name for name, labels in self._orphans.get(namespace, {}).items() if matches(labels))
         orphans = [obj for name in names if (obj := lister.get(self.dependents, namespace, name))]
@@ -139,7 +139,7 @@ class AdoptingController(Controller):
         This happens if the selector uses a label that the controller sets, such as `pod-template-hash`. Upstream
         creates, releases and replaces such dependents forever, which would fill the memory as a virtual clock advances.
         """
-        matches = self._get_selector(owner).matches
+        matches = self.get_selector(owner).matches
         message = (
             f"`selector` conflicts with a label that the {self.kind} controller sets; "
             f"Kubernetes would create {self.dependents.plural} without limit"
@@ -152,7 +152,7 @@ class AdoptingController(Controller):
 
         return replace(result, actions=tuple(map(check, result.actions)))
 
-    def _get_selector(self, owner: JsonObject) -> LabelSelector:
+    def get_selector(self, owner: JsonObject) -> LabelSelector:
         selector = owner["spec"].get("selector")
         if self.resource == REPLICATION_CONTROLLERS:  # Its selector is a plain map of labels.
             return compile_map_selector(selector)
@@ -208,11 +208,31 @@ class PodSetController(AdoptingController):
         pods = [stored.summarize(self.summarize) for stored in lister.select_owned(PODS, uid)]
         return [pod for pod in pods if pod.owner_uid == uid and pod.namespace == namespace]
 
+    def build_classifier(self, owner: JsonObject, now: float) -> PodClassifier:
+        spec = owner["spec"]
+        return PodClassifier(
+            summarize=self.summarize,
+            owner_uid=owner["metadata"]["uid"],
+            selector=self.get_selector(owner),
+            template_labels=frozenset(spec["template"].get("metadata", {}).get("labels", {}).items()),
+            min_ready_seconds=spec.get("minReadySeconds", 0),
+            now=now,
+        )
+
+    def group_pods(self, owner: JsonObject, lister: Lister, now: float) -> Groups[PodState]:
+        """Return the pods whose controller is `owner` by state."""
+        groups = lister.group(get_pod_scope(owner), self.build_classifier(owner, now))
+        groups.reclassify(lambda state: state.awaits_availability)
+        return groups
+
+    def select_pods(self, groups: Groups[PodState], predicate: Callable[[PodState], object]) -> list[WorkloadPod]:
+        return [stored.summarize(self.summarize) for stored in groups.select(predicate)]
+
     def find_pod_ownership_changes(
         self, owner: JsonObject, pods: Iterable[WorkloadPod], lister: Lister
     ) -> tuple[list[JsonObject], list[JsonObject]]:
         """Do the same as `find_ownership_changes`, but decode only the pods that it returns."""
-        matches = self._get_selector(owner).matches
+        matches = self.get_selector(owner).matches
         mismatched = (lister.get(PODS, pod.namespace, pod.name) for pod in pods if not matches(pod.labels))
         return self.find_ownership_changes(owner, filter(None, mismatched), lister)
 

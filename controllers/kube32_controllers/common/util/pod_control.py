@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from functools import lru_cache
 from itertools import islice
@@ -19,6 +19,7 @@ from kube32_sim.apimachinery.util.integers import parse_clamped
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.client import NAMESPACES, PODS, Resource
 from kube32_sim.client.runtime.controller import MAX_OBJECTS, Create, Delete, Emit, Lister, ReconcileResult
+from kube32_sim.client.runtime.groups import Scope
 
 BURST = 500
 """Maximum pod creations or deletions per reconcile (kube-controller-manager's burst replicas).
@@ -136,16 +137,20 @@ def _build_reconcile_key(lister: Lister, resource: Resource, namespace: str, nam
     return str(WorkloadKey(namespace, name, deleted_uid=uid))
 
 
-def build_owned_pods_query(resource: Resource, key: str, lister: Lister) -> tuple[Resource, str] | None:
-    """Return (PODS, owner UID), which selects the pods of the owner that a reconcile key identifies.
+def find_pod_scope(resource: Resource, key: str, lister: Lister) -> Scope | None:
+    """Return the scope of the pods of the owner that a reconcile key identifies.
 
-    Return None if the key contains no UID and the owner does not exist. Used by `Controller.get_prefetch_target`.
+    Return None if the key contains no UID and the owner does not exist.
     """
     target = WorkloadKey.parse(key)
     if target.deleted_uid:
-        return PODS, target.deleted_uid
+        return Scope(PODS, target.namespace, target.deleted_uid)
     owner = lister.get(resource, target.namespace, target.name)
-    return None if owner is None else (PODS, owner["metadata"]["uid"])
+    return None if owner is None else get_pod_scope(owner)
+
+
+def get_pod_scope(owner: JsonObject) -> Scope:
+    return Scope(PODS, owner["metadata"]["namespace"], owner["metadata"]["uid"])
 
 
 def build_pod_deletion(pod: JsonObject, cause: Cause | None = None) -> Delete:
@@ -232,17 +237,17 @@ class CreationBudget(NamedTuple):
     rejection: str = ""
 
 
-def compute_creation_budget(workload: JsonObject, desired: int, nodes: Sequence[str]) -> CreationBudget:
+def compute_creation_budget(workload: JsonObject, desired: int, *, pods: int, unbound: int) -> CreationBudget:
     """Limit the creations of a workload that wants `desired` pods, so that unscheduled pods cannot exhaust memory.
 
-    `nodes` has the node name of each active pod, which is "" for an unscheduled one.
+    `pods` is the number of active pods, of which `unbound` have no node.
     """
     template = workload["spec"]["template"]
     # A workload that can never be complete is a mistake. Stop it early, because a virtual clock waits for its pods.
     limit = BURST if desired > MAX_OBJECTS else MAX_UNSCHEDULED_PODS
     limit = min(limit, MAX_UNSCHEDULED_BYTES // len(orjson.dumps(template)))
     # No node's capacity limits pods that bypass the scheduler.
-    unscheduled = len(nodes) if template["spec"].get("nodeName") else nodes.count("")
+    unscheduled = pods if template["spec"].get("nodeName") else unbound
     if unscheduled < limit:
         return CreationBudget(min(BURST, limit - unscheduled))
     rejection = (

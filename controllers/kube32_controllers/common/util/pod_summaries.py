@@ -12,7 +12,7 @@ from functools import lru_cache
 from math import inf
 from sys import intern
 
-from kube32_controllers.common.util.pod_control import OwnerGetter, build_owned_pods_query, get_creation_time
+from kube32_controllers.common.util.pod_control import OwnerGetter, find_pod_scope, get_creation_time
 from kube32_sim.apimachinery.clock.timestamps import parse_optional_time
 from kube32_sim.apimachinery.meta import get_annotations, get_controller_of, get_labels
 from kube32_sim.apimachinery.types import JsonObject
@@ -112,9 +112,9 @@ def list_available_times(pods: Iterable[WorkloadPod], min_ready_seconds: int) ->
 
 
 def prefetch_pod_summaries(
-    resource: Resource, key: str, lister: Lister, summarize: Callable[[JsonObject], WorkloadPod]
+    resource: Resource, key: str, lister: Lister, summarize: Callable[[JsonObject], object]
 ) -> Iterable[object]:
-    """Implement `Controller.prepare` for a workload. One with few pods does not block other tasks for long anyway."""
-    query = build_owned_pods_query(resource, key, lister)
-    pods = lister.select_owned(*query) if query else ()
+    """Implement `Controller.prepare` for a workload. A few changed pods do not block other tasks for long."""
+    scope = find_pod_scope(resource, key, lister)
+    pods = lister.list_changed(scope) if scope else ()
     return prefetch_summaries(pods, summarize) if len(pods) >= DECODE_BATCH_SIZE else ()

@@ -8,7 +8,9 @@ they are deleted.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
+from functools import partial
+from heapq import nlargest
 from math import inf
 
 from kube32_controllers.common.job import (
@@ -18,15 +20,19 @@ from kube32_controllers.common.job import (
     find_finished_condition,
     has_tracking_finalizer,
     is_managed,
+    summarize_settled_pod,
 )
-from kube32_controllers.common.util.ownership import MIN_AGE, AdoptingController
+from kube32_controllers.common.util.ownership import MIN_AGE, AdoptingController, is_controlled_by
 from kube32_controllers.common.util.pod_control import WorkloadKey, get_workload
-from kube32_controllers.upstream.job.policies import compute_backoff_deadlines
+from kube32_controllers.upstream.job.policies import compute_backoff_deadlines, get_finish_time
 from kube32_controllers.upstream.job.sync import reconcile_job
-from kube32_sim.apimachinery.meta import get_controller_of
+from kube32_sim.apimachinery.meta import get_controller_of, get_phase
+from kube32_sim.apimachinery.selectors import LabelSelector
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.client import JOBS, PODS, Resource
 from kube32_sim.client.runtime.controller import Lister, Patch, ReconcileResult
+from kube32_sim.storage.objects import StoredObject
 
 
 class UpstreamJobController(JobController, AdoptingController):
@@ -37,7 +43,9 @@ class UpstreamJobController(JobController, AdoptingController):
     api_version = "batch/v1"
     kind = "Job"
     component = COMPONENT
-    sync = staticmethod(reconcile_job)
+    summarize = staticmethod(
+        partial(summarize_settled_pod, get_owner=get_controller_of, get_finish_time=get_finish_time)
+    )
 
     def __init__(self) -> None:
         AdoptingController.__init__(self)
@@ -56,16 +64,35 @@ class UpstreamJobController(JobController, AdoptingController):
             uid = job["metadata"]["uid"] if job else target.deleted_uid
             self._failed_pods.pop(uid, None)
             return super().reconcile(key, lister, now)
-        pods = self.list_controlled(job, lister)
+        pods = [pod for pod in lister.decode(self.select_pods(job, lister)) if is_controlled_by(pod, job)]
         orphans, mismatched = self.find_ownership_changes(job, pods, lister)
         if claims := self.build_pod_ownership_patches(job, orphans, mismatched, now):
             return ReconcileResult(claims)
         failed_pods = self._failed_pods.setdefault(job["metadata"]["uid"], {})
+        if failed_pods or any(is_terminating(pod) or get_phase(pod) == "Failed" for pod in pods):
+            pods += self._find_last_success(job, lister)
         result = reconcile_job(job, pods, now, failed_pods)
         result = self.reject_mismatched_creations(job, result)
         if mismatched:  # These pods are too new to be released yet.
             return ReconcileResult(result.actions, requeue_at=now + MIN_AGE)
         return result
+
+    def sync(self, job: JsonObject, lister: Lister, now: float) -> ReconcileResult:
+        return reconcile_job(job, lister.decode(self.select_pods(job, lister)), now)
+
+    def get_selector(self, job: JsonObject) -> LabelSelector:
+        return AdoptingController.get_selector(self, job)
+
+    def select_pods(self, job: JsonObject, lister: Lister) -> Sequence[StoredObject]:
+        """Leave out the successes that the status has counted. Failures still decide the backoff and the policies."""
+        return self.group_pods(job, lister).select(lambda state: state.phase != "Succeeded")
+
+    def _find_last_success(self, job: JsonObject, lister: Lister) -> Sequence[JsonObject]:
+        """Return the counted success that finished last, if there is one. It resets the backoff."""
+        groups = self.group_pods(job, lister)
+        last = max((state for state in groups.list_classes() if state.phase == "Succeeded"), default=None)
+        candidates = groups.select(lambda state: state == last)
+        return lister.decode(nlargest(1, candidates, key=lambda stored: stored.summarize(get_finish_time)))
 
     def get_backoff_end(self, job: JsonObject, pods: Iterable[JsonObject], now: float) -> float:
         """Return the Unix time at which a running Job's next backoff ends, or infinity if it has none."""

@@ -169,7 +169,8 @@ def _plan_pod_actions(
         surplus += sort_for_deletion(running)[: len(running) - desired]
     existing = running + (observed.terminating if replaces_only_failed_pods(job) else [])
     missing = max(0, desired - len(existing))
-    budget = compute_creation_budget(job, desired, [pod["spec"].get("nodeName", "") for pod in observed.active])
+    unbound = sum(not pod["spec"].get("nodeName") for pod in observed.active)
+    budget = compute_creation_budget(job, desired, pods=len(observed.active), unbound=unbound)
     backoffs = compute_backoff_deadlines(job, pods, now) if missing else {}
     if WHOLE_JOB in backoffs:
         missing = 0

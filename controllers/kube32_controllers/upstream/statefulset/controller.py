@@ -6,7 +6,6 @@ of Kubernetes 1.36.
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from itertools import islice
@@ -33,6 +32,7 @@ from kube32_controllers.upstream.statefulset.identity import (
     get_revision,
     split_name_and_ordinal,
 )
+from kube32_controllers.upstream.statefulset.members import Members
 from kube32_sim.apimachinery.meta import get_controller_of, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
@@ -81,8 +81,8 @@ class StatefulSetController(PodSetController):
         if owner is None:
             return ReconcileResult()
         name = owner["metadata"]["name"]
-        pods = self.list_pods(owner, lister)
-        orphans, mismatched = self.find_pod_ownership_changes(owner, pods, lister)
+        unselected = self.select_pods(self.group_pods(owner, lister, now), lambda pod: not pod.is_selected)
+        orphans, mismatched = self.find_pod_ownership_changes(owner, unselected, lister)
         # Matching labels are not enough: a member is also named after the StatefulSet.
         adoptable = [pod for pod in orphans if split_name_and_ordinal(get_name(pod))[0] == name]
         if claimed := adoptable + mismatched:
@@ -90,20 +90,14 @@ class StatefulSetController(PodSetController):
         history = RevisionHistory(STATEFUL_SETS, self.kind, owner, lister, "controller.kubernetes.io/hash")
         if actions := history.sync():
             return ReconcileResult(tuple(actions))
-        members = {}
-        for pod in pods:
-            prefix, ordinal = split_name_and_ordinal(pod.name)
-            if prefix == name:
-                members[ordinal] = pod
+        members = Members(owner, self.build_classifier(owner, now), lister)
         return self.pace_replacements(owner, _StatefulSetSync(owner, members, history, lister, now).run(), now)
 
 
 class _StatefulSetSync:
     """One reconciliation of a StatefulSet, given its pods by ordinal."""
 
-    def __init__(
-        self, owner: JsonObject, pods: dict[int, WorkloadPod], history: RevisionHistory, lister: Lister, now: float
-    ) -> None:
+    def __init__(self, owner: JsonObject, pods: Members, history: RevisionHistory, lister: Lister, now: float) -> None:
         self._owner = owner
         self._pods = pods
         self._history = history
@@ -114,13 +108,9 @@ class _StatefulSetSync:
         spec = owner["spec"]
         self._status = owner.get("status", {})
         self._ordinals = get_desired_ordinals(owner)
-        self._condemned = sorted((ordinal for ordinal in pods if ordinal not in self._ordinals), reverse=True)
+        self._condemned = sorted(pods.select(lambda state: not state.is_desired), reverse=True)
         self._min_ready = spec.get("minReadySeconds", 0)
-        self._healthy = {
-            ordinal
-            for ordinal, pod in pods.items()
-            if not pod.is_terminating and not pod.is_finished and pod.is_available(self._min_ready, now)
-        }
+        self._unhealthy = pods.select(lambda state: not state.is_healthy)
         self._claim_templates = get_claim_templates(owner)
         self._parallel = spec.get("podManagementPolicy") == "Parallel"
         self._rolling = spec["updateStrategy"]["type"] == "RollingUpdate"
@@ -135,48 +125,52 @@ class _StatefulSetSync:
 
     def run(self) -> ReconcileResult:
         status = self._build_status_patch()
-        pods = list(self._pods.values())
         actions: list[Action] = [status] if status.patch else []
         if not is_terminating(self._owner):
-            for ordinal in self._list_repairable_ordinals():
-                actions += self._plan_identity_repair(ordinal, self._pods[ordinal])
+            for ordinal, pod in self._select_repairable_pods().items():
+                actions += self._plan_identity_repair(ordinal, pod)
             actions += self._sync_in_parallel() if self._parallel else self._sync_in_order()
-            live = {self._current, *map(get_revision, pods)}
+            live = {self._current, *(state.revision for state in self._pods.groups.list_classes())}
             actions += self._history.truncate(lambda revision: revision["metadata"]["name"] in live)
-        due = list_available_times(pods, self._min_ready)
-        due += [pod.created + MIN_AGE for pod in pods if pod.is_finished]
+        due = list_available_times(self._unhealthy.values(), self._min_ready)
+        due += [pod.created + MIN_AGE for pod in self._unhealthy.values() if pod.is_finished]
         return ReconcileResult(tuple(actions), find_earliest_after(self._now, due))
 
-    def _list_repairable_ordinals(self) -> Iterable[int]:
-        """Return the ordinals whose labels and claim owners may be corrected now.
+    def _find_first_unhealthy_ordinal(self) -> int | None:
+        """Return the lowest desired ordinal whose pod is missing or not healthy."""
+        unhealthy = (ordinal for ordinal in self._unhealthy if ordinal in self._ordinals)
+        return min((*unhealthy, *islice(self._pods.iter_missing_ordinals(), 1)), default=None)
+
+    def _select_repairable_pods(self) -> dict[int, WorkloadPod]:
+        """Return the pods whose labels and claim owners may be corrected now.
 
         Under OrderedReady, upstream stops at a pod that is not healthy. So the claims of surplus pods are not yet given
         up, and scaling up again does not save the claims of a pod that is already terminating.
         """
-        if self._parallel or all(ordinal in self._healthy for ordinal in self._ordinals):
-            return self._pods
-        return [ordinal for ordinal, pod in self._pods.items() if ordinal in self._ordinals and not pod.is_terminating]
+        pods = self._pods.select_repairable()
+        if not pods or self._parallel or self._find_first_unhealthy_ordinal() is None:
+            return pods
+        return {ordinal: pod for ordinal, pod in pods.items() if ordinal in self._ordinals and not pod.is_terminating}
 
     def _sync_in_order(self) -> Iterable[Action]:
-        for ordinal in self._ordinals:
-            if ordinal not in self._pods:
-                return self._plan_replica_creation(ordinal)
-            if ordinal not in self._healthy:  # Later ordinals wait for this one.
-                return self._delete_if_finished(ordinal)
+        ordinal = self._find_first_unhealthy_ordinal()
+        if ordinal is not None:  # Later ordinals wait for this one.
+            return self._delete_if_finished(ordinal) if ordinal in self._pods else self._plan_replica_creation(ordinal)
         if not self._condemned:
             return self._plan_rolling_update()
         highest, *lower = self._condemned
         # As upstream does, delete an unhealthy pod only if it is the lowest unhealthy one.
-        if highest in self._healthy or self._healthy.issuperset(lower):
+        if highest not in self._unhealthy or self._unhealthy.keys().isdisjoint(lower):
             return self._scale_down(highest)
         return ()
 
     def _sync_in_parallel(self) -> Iterator[Action]:
-        budget = compute_creation_budget(self._owner, len(self._ordinals), [pod.node for pod in self._pods.values()])
-        missing = (ordinal for ordinal in self._ordinals if ordinal not in self._pods)  # lazy: the range can be huge
-        for ordinal in islice(missing, budget.pods):
+        groups = self._pods.groups
+        unbound = groups.count(lambda state: not state.pod.is_bound)
+        budget = compute_creation_budget(self._owner, len(self._ordinals), pods=len(groups), unbound=unbound)
+        for ordinal in islice(self._pods.iter_missing_ordinals(), budget.pods):
             yield from self._plan_replica_creation(ordinal, budget.rejection)
-        for ordinal in sorted(self._pods, reverse=True):
+        for ordinal in sorted({*self._unhealthy, *self._condemned}, reverse=True):
             if ordinal in self._ordinals:
                 yield from self._delete_if_finished(ordinal)
             else:
@@ -188,12 +182,12 @@ class _StatefulSetSync:
 
         All pods with higher ordinals must be available first. Pods below the partition are not updated.
         """
-        if not self._rolling:
+        if not self._rolling or not self._pods.groups.count(lambda state: state.revision != self._update):
             return ()
         for ordinal in reversed(self._ordinals[self._partition :]):
             if ordinal in self._pods and get_revision(self._pods[ordinal]) != self._update:
                 return self._plan_pod_deletion(ordinal, "OldTemplate", "has a new pod template")
-            if ordinal not in self._healthy:
+            if ordinal not in self._pods or ordinal in self._unhealthy:
                 break
         return ()
 
@@ -276,7 +270,7 @@ class _StatefulSetSync:
         If the pod is pending and still desired, also recreate its missing claims.
         """
         name = pod.name
-        labels = build_identity_labels(self._owner, ordinal)
+        labels = build_identity_labels(self._name, ordinal)
         if not labels.items() <= pod.labels.items():
             yield Patch(PODS, self._namespace, name, {"metadata": {"labels": labels}})
             yield self._build_events("Update", f"Pod {name}")[0]
@@ -296,12 +290,15 @@ class _StatefulSetSync:
                     yield self._build_events("Update", f"Pod {name}")[0]
 
     def _build_status_patch(self) -> Patch:
-        pods = self._pods.values()
-        ready = [pod for pod in pods if pod.is_ready and not pod.is_finished]
-        revisions = Counter(get_revision(pod) for pod in pods if not pod.is_terminating)
+        pods = self._pods.groups
+        ready = pods.count(lambda state: state.pod.is_ready and not state.pod.is_finished)
+
+        def count_revision(revision: str) -> int:
+            return pods.count(lambda state: state.revision == revision and not state.pod.is_terminating)
+
         has_desired_count = len(pods) == len(self._ordinals)
-        all_ready = len(ready) == len(pods)
-        all_updated = revisions[self._update] == len(pods)
+        all_ready = ready == len(pods)
+        all_updated = count_revision(self._update) == len(pods)
         is_complete = self._rolling and has_desired_count and all_ready and all_updated
         current = self._update if is_complete else self._current
         return build_status_patch(
@@ -309,12 +306,12 @@ class _StatefulSetSync:
             self._owner,
             observedGeneration=self._owner["metadata"].get("generation"),
             replicas=len(pods),
-            readyReplicas=len(ready) or None,
-            availableReplicas=sum(pod.is_available(self._min_ready, self._now) for pod in ready),
+            readyReplicas=ready or None,
+            availableReplicas=pods.count(lambda state: state.pod.is_available and not state.pod.is_finished),
             currentRevision=current,
-            currentReplicas=revisions[current] or None,
+            currentReplicas=count_revision(current) or None,
             updateRevision=self._update,
-            updatedReplicas=revisions[self._update] or None,
+            updatedReplicas=count_revision(self._update) or None,
             collisionCount=self._status.get("collisionCount", 0),
         )
 

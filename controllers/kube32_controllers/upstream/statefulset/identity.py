@@ -36,9 +36,9 @@ def get_revision(pod: WorkloadPod) -> str:
     return pod.labels.get(REVISION_LABEL, "")
 
 
-def build_identity_labels(owner: JsonObject, ordinal: int) -> dict[str, str]:
+def build_identity_labels(set_name: str, ordinal: int) -> dict[str, str]:
     return {
-        "statefulset.kubernetes.io/pod-name": format_pod_name(owner, ordinal),
+        "statefulset.kubernetes.io/pod-name": f"{set_name}-{ordinal}",
         "apps.kubernetes.io/pod-index": str(ordinal),
     }
 
@@ -55,7 +55,7 @@ def build_stateful_pod(owner: JsonObject, template: JsonObject, ordinal: int, re
     """
     name = format_pod_name(owner, ordinal)
     reference = build_object_reference("apps/v1", "StatefulSet", owner)
-    labels = {REVISION_LABEL: revision, **build_identity_labels(owner, ordinal)}
+    labels = {REVISION_LABEL: revision, **build_identity_labels(reference["name"], ordinal)}
     pod = build_pod_from_template(template, reference, f"{reference['name']}-", labels)
     spec = pod["spec"]
     spec["hostname"] = name

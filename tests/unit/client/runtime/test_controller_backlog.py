@@ -44,10 +44,14 @@ async def put_owned(env, numbers, owner_uid):
         await env.store.create(GROUP_RESOURCE, f"d/{name}", {"metadata": metadata})
 
 
+def prefetch_owned(lister):
+    return lister.prefetch(lambda: lister.select_owned(CONFIG_MAPS, "o"))
+
+
 async def test_prefetch_of_owned_objects_yields_and_stays_current(env):
     await put_owned(env, range(600), "o")
     lister = StoreLister(env.store)
-    work = asyncio.ensure_future(lister.prefetch_owned(CONFIG_MAPS, "o"))
+    work = asyncio.ensure_future(prefetch_owned(lister))
     await yield_to_loop()
     assert not work.done()
     read = await work
@@ -59,7 +63,7 @@ async def test_prefetch_of_owned_objects_yields_and_stays_current(env):
 
 async def test_prefetch_catches_up_with_concurrent_writes(env, monkeypatch):
     await put_owned(env, range(300), "o")
-    work = asyncio.ensure_future(StoreLister(env.store).prefetch_owned(CONFIG_MAPS, "o"))
+    work = asyncio.ensure_future(prefetch_owned(StoreLister(env.store)))
     await yield_to_loop()
     await put_owned(env, range(300, 600), "o")
     lister = await work
@@ -71,7 +75,7 @@ async def test_runner_asks_for_the_prefetch_target_of_each_key(env):
     await env.put("a")
     controller = FakeController()
     keys = []
-    controller.get_prefetch_target = lambda key, lister: keys.append(key) or (CONFIG_MAPS, "o")
+    controller.select_prefetched = lambda key, lister: keys.append(key) or ()
     env.run(controller, 1.0)
     await env.clock.settle()
     assert keys == ["d/a"]
@@ -85,7 +89,7 @@ async def test_garbage_collection_is_paused_until_the_last_prefetch_is_released(
     for uid in ("small", "large"):
         controller = FakeController(lambda key, now: enabled.append(gc.isenabled()) or ReconcileResult())
         controller.map_to_keys = lambda resource, obj, lister: ("d/owner",)
-        controller.get_prefetch_target = lambda key, lister, uid=uid: (CONFIG_MAPS, uid)
+        controller.select_prefetched = lambda key, lister, uid=uid: lister.select_owned(CONFIG_MAPS, uid)
         env.run(controller, None)
     await env.clock.settle()
     assert enabled == [False, False]

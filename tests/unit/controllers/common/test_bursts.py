@@ -32,7 +32,8 @@ MAX_INT32 = 2**31 - 1
 
 
 def compute_budget(owner, desired, pods):
-    return compute_creation_budget(owner, desired, [pod["spec"].get("nodeName", "") for pod in pods])
+    unbound = sum(not pod["spec"].get("nodeName") for pod in pods)
+    return compute_creation_budget(owner, desired, pods=len(pods), unbound=unbound)
 
 
 def pods_of(deployment, number, **options):
