@@ -121,11 +121,16 @@ def _add_fields(message: DescriptorProto, fields: Mapping[str, CelType]) -> None
     for number, (name, kind) in enumerate(named, 1):
         if kind.name == "list":
             _set_type(message.field.add(name=name, json_name=name, number=number, label=3), kind.parameters[0])
-        elif kind.name == "map" and _format_entry_name(name) not in taken:
+        elif _is_protobuf_map(kind) and _format_entry_name(name) not in taken:
             taken.add(_format_entry_name(name))
             _add_map(message, name, number, kind)
         else:
             _set_type(message.field.add(name=name, json_name=name, number=number, label=1), kind)
+
+
+def _is_protobuf_map(kind: CelType) -> bool:
+    """Return whether a type is a map whose keys protobuf allows. Those of `{object.metadata.name: 1}` are dynamic."""
+    return kind.name == "map" and kind.parameters[0] in (BOOL, INT, UINT, STRING)
 
 
 def _format_entry_name(field: str) -> str:
@@ -154,7 +159,7 @@ def _set_type(field: FieldDescriptorProto, kind: CelType) -> None:
     field.type = FieldDescriptorProto.TYPE_MESSAGE
     if kind.name == "list":
         field.type_name = ".google.protobuf.ListValue"
-    elif kind.name == "map":
+    elif kind.name == "map" and kind.parameters[0] == STRING:
         field.type_name = ".google.protobuf.Struct"
     elif kind.fields is not None or kind.name in _MESSAGE_TYPES:
         field.type_name = f".{kind.name}"
