@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import dis
 import sys
-from collections.abc import Callable, ItemsView, Iterator, ValuesView
+from collections.abc import Callable, ItemsView, Iterator, Set, ValuesView
 from typing import Any, NoReturn
 
 from kube32_sim.apimachinery.types import JsonObject
@@ -84,7 +84,12 @@ class _Values(_Uncountable, ValuesView[Any]):
 
 
 class _Items(_Uncountable, ItemsView[str, Any]):
-    pass
+    # The inherited comparisons, as in `expected.items() <= pod.items()`, would ask for the length.
+    def __le__(self, other: Set[Any]) -> bool:
+        return dict(iter(self)).items() <= other
+
+    def __ge__(self, other: Set[Any]) -> bool:
+        return dict(iter(self)).items() >= other
 
 
 class _SingleObject(dict[str, Any]):

@@ -129,6 +129,7 @@ OBJECT_IDIOMS: dict[str, Callable[[Any], object]] = {
     "json": lambda pod: json.loads(json.dumps(pod)) == json.loads(json.dumps(pod, indent=1, sort_keys=True)) == pod,
     "sorted": lambda pod: sorted(pod)[0] == "apiVersion",
     "keys": lambda pod: pod.keys() >= {"spec"} and "spec" in list(pod),
+    "subset": lambda pod: {"kind": "Pod"}.items() <= pod.items() and not pod.items() <= {"kind": "Pod"}.items(),
     "copies": lambda pod: len(copy.deepcopy(pod)) == len(dict(pod)) == len({**pod}) == 5,
     "pprint": lambda pod: "'spec'" in pprint.pformat(pod),
     "prefix of a key": lambda pod: any(key.startswith("stat") for key in pod),
