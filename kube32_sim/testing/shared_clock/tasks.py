@@ -6,7 +6,8 @@ asyncio only logs such an exception, once the task is collected. This module rea
 
 from __future__ import annotations
 
-from asyncio import BaseEventLoop, Task, _get_running_loop
+import asyncio
+from asyncio import BaseEventLoop, CancelledError, Future, Task, _get_running_loop
 from collections.abc import Callable
 from functools import partial, wraps
 from typing import Any
@@ -32,7 +33,7 @@ class TaskCrashes:
     def __init__(self, on_loss: Callable[[], None]) -> None:
         self.is_recording = True
         self._on_loss = on_loss
-        self._crashed: WeakKeyDictionary[Task[Any], str] = WeakKeyDictionary()  # with the texts that were asked for
+        self._crashed: WeakKeyDictionary[Future[Any], str] = WeakKeyDictionary()  # with the texts that were asked for
         self._lost: str | None = None
 
     def describe_first(self) -> str | None:
@@ -46,14 +47,15 @@ class TaskCrashes:
             self._crashed.pop(task, None)
         return None
 
-    def note_end(self, task: Task[Any]) -> None:
+    def note_end(self, task: Future[Any]) -> None:
         # The event loop passes these exceptions on to its caller.
         is_exit = isinstance(task._exception, SystemExit | KeyboardInterrupt | ProgramStopped)
-        if self.is_recording and task._log_traceback and not is_exit:
+        is_cancelled = isinstance(task._exception, CancelledError)  # `gather` stores that of a task as an exception.
+        if self.is_recording and task._log_traceback and not is_exit and not is_cancelled:
             self._crashed[task] = ""
             setattr(task, _CRASHES, self)
 
-    def note_loss(self, task: Task[Any]) -> None:
+    def note_loss(self, task: Future[Any]) -> None:
         if self._lost is None:
             self._lost = _describe_task(task)
             # The garbage collector may have interrupted code that holds a lock, so do no more from here.
@@ -61,7 +63,7 @@ class TaskCrashes:
                 task.get_loop().call_soon(self._on_loss)
 
 
-def _describe_task(task: Task[Any]) -> str:
+def _describe_task(task: Future[Any]) -> str:
     assert task._exception is not None
     return f"one of its tasks crashed, and nothing retrieved the exception:\n{describe_failure(task._exception)}"
 
@@ -69,6 +71,7 @@ def _describe_task(task: Task[Any]) -> str:
 def watch_tasks(find_crashes: Callable[[], TaskCrashes | None]) -> None:
     """Watch tasks for the rest of the process. `find_crashes` returns the record of the calling thread's program."""
     create_task, handle_exception = BaseEventLoop.create_task, BaseEventLoop.call_exception_handler
+    gather = asyncio.gather
 
     @wraps(create_task)
     def create_and_watch(loop: BaseEventLoop, *args: Any, **named: Any) -> Task[Any]:
@@ -78,6 +81,14 @@ def watch_tasks(find_crashes: Callable[[], TaskCrashes | None]) -> None:
             task.cancel = partial(_cancel_unless_done, ref(task))  # type: ignore[method-assign]
         return task
 
+    @wraps(gather)
+    def gather_and_watch(*awaitables: Any, **named: Any) -> Future[Any]:
+        """Watch the result too, because `gather` retrieves a task's exception even if nothing awaits that result."""
+        future: Future[Any] = gather(*awaitables, **named)
+        if awaitables and (crashes := find_crashes()):
+            future.add_done_callback(crashes.note_end)
+        return future
+
     @wraps(handle_exception)
     def note_and_handle(loop: BaseEventLoop, context: dict[str, Any]) -> None:
         task = context.get("future")
@@ -85,6 +96,7 @@ def watch_tasks(find_crashes: Callable[[], TaskCrashes | None]) -> None:
             crashes.note_loss(task)
         handle_exception(loop, context)
 
+    patches.replace(asyncio, "gather", gather_and_watch)
     patches.replace(BaseEventLoop, "create_task", create_and_watch)
     patches.replace(BaseEventLoop, "call_exception_handler", note_and_handle)
 

@@ -48,6 +48,14 @@ async def kept_until_stop():
     finally:
         task.cancel()
 
+async def gathered_and_dropped():
+    asyncio.gather(crash(), asyncio.sleep(1e6))
+    await asyncio.sleep(1e6)
+
+async def gathered_and_cancelled():
+    asyncio.gather(asyncio.sleep(1e6)).cancel()
+    await asyncio.sleep(10)
+
 async def retrieved_late():
     task = asyncio.create_task(crash())
     await asyncio.sleep(10)
@@ -84,7 +92,7 @@ TASKS = """
 import programs, pytest
 
 @pytest.mark.parametrize("name", [
-    "dropped", "kept_until_return", "kept_until_stop",
+    "dropped", "kept_until_return", "kept_until_stop", "gathered_and_dropped", "gathered_and_cancelled",
     "retrieved_late", "retrieved_at_stop", "crashing_at_stop", "exit_in_task",
 ])
 def test_it(kube32, name):
@@ -114,9 +122,9 @@ def test_nonzero_integer_from_a_function_fails_the_test(shared: Suite) -> None:
 def test_crashed_task_fails_the_test_unless_its_exception_is_retrieved(shared: Suite, program: str) -> None:
     shared.write(programs=PROGRAMS, test_it=TASKS.format(program=program))
     result = shared.run("--show-capture=no")
-    # The program that keeps its task is judged at its stop, which is part of the teardown.
-    result.assert_outcomes(failed=2, errors=1, passed=5)
-    for name in ("dropped", "kept_until_return", "kept_until_stop"):
+    # A program that keeps a task is judged at its stop, which is part of the teardown.
+    result.assert_outcomes(failed=2, errors=2, passed=7)
+    for name in ("dropped", "kept_until_return", "kept_until_stop", "gathered_and_dropped"):
         result.stdout.fnmatch_lines(
             [f"_* *test_it?{name}? _*", "one of its tasks crashed*", "LookupError: the task's*"]
         )
