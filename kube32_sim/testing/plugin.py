@@ -85,7 +85,7 @@ def pytest_load_initial_conftests(early_config: pytest.Config, parser: pytest.Pa
     _ensure_shared_clock(early_config)
     _, unknown_options = parser.parse_known_and_unknown_args(args)
     arguments = early_config.known_args_namespace.file_or_dir
-    ensure_isolation(early_config).begin_if_used(arguments, may_be_values=bool(unknown_options))
+    ensure_isolation(early_config).begin_if_used(arguments, unparsed=args if unknown_options else ())
     if early_config.known_args_namespace.kube32_kind:
         from kube32_sim.testing.kind.plugin import KindStandIn  # This loads the whole simulator.
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 import ast
 from collections.abc import Iterator, Sequence
 from functools import cached_property
+from itertools import pairwise
 from os.path import abspath, isfile
 from pathlib import Path
 
@@ -22,17 +23,26 @@ _OUR_WORDS = {*CLUSTER_FIXTURES, "kube32_sim"}
 _STARTUP_HOOKS = {"pytest_configure", "pytest_sessionstart"}  # Other hooks may concern only some of the tests.
 
 
-def uses_simulator(config: pytest.Config, arguments: Sequence[str], *, may_be_values: bool = False) -> bool:
+def uses_simulator(config: pytest.Config, arguments: Sequence[str], *, unparsed: Sequence[str] = ()) -> bool:
     """Return whether a file that pytest's arguments name uses a cluster fixture, the marker or `Cluster`.
 
-    With `may_be_values`, the arguments may belong to options that a conftest.py has yet to declare. If they name no
-    tests, the run is then taken to have no arguments.
+    `unparsed` is the whole command line, if it has options that a conftest.py has yet to declare. The arguments may
+    then be values of those. If the others name no tests, the run is taken to have no arguments.
     """
     scopes = _Scopes(config)
-    files = RunFiles(config, scopes.list_ignored)
-    paths = list(files.iter_test_files(arguments))
-    if may_be_values and not paths:
-        paths = list(files.iter_test_files(()))
+
+    def list_files(names: Sequence[str]) -> list[Path]:
+        return list(RunFiles(config, scopes.list_ignored).iter_test_files(names))
+
+    paths = list_files(arguments)
+    if unparsed:
+        sources = {source for path in paths for source in scopes.find(path.parent).sources}
+        options = {name for source in sources for name in source.list_options_with_values()}
+        names = list(arguments)
+        for option, value in pairwise(unparsed):  # In `pytest tests/real --repository .`, the dot names no tests.
+            if option in options and value in names:
+                names.remove(value)
+        paths = list_files(names) or list_files(())
     return any(scopes.find(path.parent).is_used_by(scopes.project.read(path)) for path in paths)
 
 

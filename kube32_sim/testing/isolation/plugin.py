@@ -92,11 +92,11 @@ class Isolation:
         if setting:
             self._begin()
 
-    def begin_if_used(self, arguments: Sequence[str], *, may_be_values: bool = False) -> None:
+    def begin_if_used(self, arguments: Sequence[str], *, unparsed: Sequence[str] = ()) -> None:
         """Begin isolation if the files that pytest's arguments name use the simulator. See `uses_simulator`."""
         if self._is_enabled and not self._has_begun and arguments != self._checked_arguments:
-            self._checked_arguments = None if may_be_values else arguments
-            if uses_simulator(self._config, arguments, may_be_values=may_be_values):
+            self._checked_arguments = None if unparsed else arguments
+            if uses_simulator(self._config, arguments, unparsed=unparsed):
                 self._begin()
 
     def _begin(self) -> None:

@@ -211,6 +211,14 @@ class Source:
                 names += found[0]._definitions
         return [name for name in names if self._project.is_test(name) or name == "pytestmark"]
 
+    def list_options_with_values(self) -> list[str]:
+        """Return the names of the command-line options that the module declares, and that take a value."""
+        if "addoption" not in self.text:
+            return []
+        nodes = (node for statement in self.statements for node in ast.walk(statement))
+        calls = (node for node in nodes if isinstance(node, ast.Call) and _calls(node, "addoption"))
+        return [name for call in calls if _takes_value(call) for each in call.args for name in list_strings(each)]
+
     def list_fixtures(self) -> list[Fixture]:
         """Return the fixtures that the module imports or defines. Later ones override earlier ones."""
         if self._fixtures is not None:
@@ -269,7 +277,9 @@ class Source:
             return list_strings(node)
         if not isinstance(node, Function):
             return []
-        return _list_required_parameters(node) if self._project.is_test(node.name) or self._read_fixture(node) else []
+        if not self._project.is_test(node.name) and not self._read_fixture(node):
+            return []
+        return _list_required_parameters(node) + _list_parametrized_fixtures(node)
 
 
 def list_defined_names(statement: ast.stmt) -> list[str]:
@@ -313,6 +323,12 @@ def _calls(node: ast.AST, *functions: str) -> bool:
     return isinstance(node, ast.Call) and _get_dotted_name(node.func).endswith(functions)
 
 
+def _takes_value(declaration: ast.Call) -> bool:
+    options = {each.arg: getattr(each.value, "value", None) for each in declaration.keywords}
+    has_unknown_options = None in options  # as with `**options`
+    return options.get("action", "store") in ("store", "append") and not has_unknown_options
+
+
 def _iter_used_names(root: ast.AST, nodes: list[ast.AST]) -> Iterator[str]:
     """Yield the dotted names in a statement, other than its functions' parameters, which only a fixture can fill."""
     parameters = {node.arg for node in nodes if isinstance(node, ast.arg)} if isinstance(root, Function) else set()
@@ -333,3 +349,10 @@ def _list_required_parameters(function: Function) -> list[str]:
         if _calls(call, "parametrize") and "indirect" not in (k.arg for k in call.keywords):
             given += re.findall(r"\w+", " ".join(list_strings(call.args[0])))
     return [each.arg for each in required if each.arg not in given]
+
+
+def _list_parametrized_fixtures(function: Function) -> list[str]:
+    """Return the strings in a function's decorators, if it may pass one of them to `getfixturevalue`."""
+    calls = (node for node in ast.walk(function) if _calls(node, "getfixturevalue"))
+    has_computed_name = any(not list_strings(call) for call in calls)
+    return [name for each in function.decorator_list for name in list_strings(each)] if has_computed_name else []

@@ -46,13 +46,13 @@ def decide(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> Decide
     monkeypatch.setattr("_pytest.config.PytestPluginManager._set_initial_conftests", lambda *_, **__: None)
     monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
 
-    def run(files: Files, *arguments: str, may_be_values: bool = False) -> bool:
+    def run(files: Files, *arguments: str, unparsed: str = "") -> bool:
         for name, content in ({"pytest.ini": "[pytest]"} | files).items():
             path = pytester.path / name
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_bytes(content if isinstance(content, bytes) else dedent(content).encode())
         config = pytester.parseconfig(*arguments)
-        return uses_simulator(config, config.option.file_or_dir, may_be_values=may_be_values)
+        return uses_simulator(config, config.option.file_or_dir, unparsed=unparsed.split())
 
     return run
 
@@ -69,6 +69,8 @@ def decide(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> Decide
         "from pytest import mark as m\n@m.kube32\nclass TestIt: ...",
         "from pytest import fixture as f\n@f\ndef cluster(kube32): ...",
         "def test_it(request): request.getfixturevalue('kube32')",
+        "@parametrize('name', ['kube32', 'kube32_session'])\ndef test_it(request, name): request.getfixturevalue(name)",
+        "@fixture(params=['kube32'])\ndef cluster(request): request.getfixturevalue(request.param)\n" + USES_CLUSTER,
         "from kube32_sim import Cluster as Sim\ndef test_it(): Sim()",
         "import kube32_sim as sim\ndef test_it(): sim.Cluster()",
         "import kube32_sim.testing\ndef test_it(): kube32_sim.Cluster()",
@@ -96,6 +98,7 @@ def test_use_in_a_test_file_is_evidence(decide: Decide, source: str | bytes) -> 
         "def describe(kube32): ...",
         "def test_it(kube32=None, kube32_url=None): ...",
         "import pytest\n@pytest.mark.parametrize('name, kube32', [(1, 2)])\ndef test_it(name, kube32): ...",
+        "@parametrize('name', ['kube32'])\ndef test_it(request, name): request.getfixturevalue('board')",
         "import pytest\n@pytest.mark.kube32_hardware\ndef test_it(): ...",
         "import kube32_sim\ndef test_it(): assert kube32_sim.__version__",
         "from kube32_sim import Cluster",
@@ -226,8 +229,27 @@ def test_file_that_is_ignored_only_under_a_condition_is_evidence(decide: Decide)
 
 
 def test_value_of_an_undeclared_option_does_not_hide_the_tests(decide: Decide) -> None:
-    assert decide(MIXED | {"data/a.json": ""}, "data", may_be_values=True)
-    assert not decide(MIXED, "pkg/real", may_be_values=True)
+    assert decide(MIXED | {"data/a.json": ""}, "data", unparsed="--data data")
+    assert not decide(MIXED, "pkg/real", unparsed="--slow pkg/real")
+
+
+OPTIONS = """
+def pytest_addoption(parser):
+    parser.addoption("--repository", default=".")
+    parser.getgroup("app").addoption("--slow", action="store_true")
+"""
+
+
+def test_directory_after_an_option_with_a_value_names_no_tests(decide: Decide) -> None:
+    assert not decide(MIXED | {"conftest.py": OPTIONS}, "pkg/real", ".", unparsed="pkg/real --repository .")
+
+
+@pytest.mark.parametrize(
+    ("arguments", "unparsed"),
+    [("pkg/real .", "pkg/real --slow ."), ("pkg/real", "--repository pkg/real"), (". .", ". --repository .")],
+)
+def test_value_of_a_declared_option_does_not_hide_the_tests(decide: Decide, arguments: str, unparsed: str) -> None:
+    assert decide(MIXED | {"conftest.py": OPTIONS}, *arguments.split(), unparsed=unparsed)
 
 
 @pytest.mark.skipif(sys.platform == "win32", reason="creating a link needs a privilege")
