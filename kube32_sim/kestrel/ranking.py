@@ -59,6 +59,11 @@ class Ranking:
             self._refresh()
         return +self._reasons
 
+    def list_nodes_with_score(self, score: int) -> list[str]:
+        if self._table.position != self.position:
+            self._refresh()
+        return sorted(name for name, result in self._results.items() if result == score)
+
     def _refresh(self) -> None:
         changed = self._table.list_changed_since(self.position)
         if changed is None:

@@ -102,6 +102,9 @@ class NodePicker:
         columns = self.get_columns(request)
         if columns is not None:
             return columns.list_nodes_with_score(request, score, affinity)
+        stats = self._stats.get(request)
+        if affinity is None and stats is not None and stats.ranking is not None:
+            return stats.ranking.list_nodes_with_score(score)
         nodes = self._table.nodes.values()
         matching = (node for node in nodes if evaluate_node(self._policy, request, node) == score)
         return sorted(node.name for node in matching if affinity is None or not affinity.find_rejection_reason(node))
