@@ -69,6 +69,12 @@ class Kind(Enum):
         "pods that stay on a failed node",
         "pods tolerate an unreachable node for over an hour, and stay on it: {objects}",
     )
+    EVICTIONS_STOPPED = Definition(
+        Severity.REASON,
+        "pods that are not evicted",
+        "Kubernetes slows or stops its evictions if most but not all nodes of a zone fail, or all nodes of the "
+        "cluster, so these pods stay on failed nodes: {objects}",
+    )
     ROLLOUT_WAITS_FOR_NODE = Definition(
         Severity.REASON,
         "nodes that block a rollout",

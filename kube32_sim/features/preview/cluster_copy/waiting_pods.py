@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterable
 
 from kube32_sim.apimachinery.group_resources import PODS
@@ -20,6 +20,20 @@ from kube32_sim.storage.objects import StoredObject
 def list_waiting_pods(cluster: ClusterCopy) -> list[StoredObject]:
     unstarted = (pod for pod in cluster.store.list(PODS) if pod.get_field_value("status.phase") == "Pending")
     return [pod for pod in unstarted if is_waiting_for_room(pod.get_object())]
+
+
+def list_contested_boards(cluster: ClusterCopy) -> set[str]:
+    """Return the boards on which several workloads would race for freed room.
+
+    A kubelet retries its waiting pods periodically, and the scheduler may bind a pending pod before or after that.
+    """
+    store = cluster.store
+    pending = filter(None, (store.get(PODS, key) for key in cluster.scheduler.cache.waiting))
+    everywhere = {find_workload(store, pod.get_object()) for pod in pending}
+    rivals: dict[str, set[Workload]] = defaultdict(everywhere.copy)
+    for pod in list_waiting_pods(cluster):
+        rivals[pod.get_field_value("spec.nodeName")].add(find_workload(store, pod.get_object()))
+    return {board for board, workloads in rivals.items() if len(workloads) > 1}
 
 
 def needs_moving(pod: JsonObject) -> bool:

@@ -26,7 +26,7 @@ from kube32_sim.features.preview.cluster_copy.waiting_pods import move_pods
 from kube32_sim.features.preview.questions.apply.placements import (
     PlacementReporter,
 )
-from kube32_sim.features.preview.questions.apply.prediction import predict
+from kube32_sim.features.preview.questions.apply.prediction import predict, races_with_controllers
 from kube32_sim.features.preview.questions.survive import FailureAnalysis
 from kube32_sim.storage.objects import StoredObject
 
@@ -207,20 +207,27 @@ class NodeSearch:
     async def _try(self, counts: Counter[str]) -> _Gain:
         key = frozenset(counts.items())
         if key not in self._gains:
-            gains = [await self._rehearse(self._name_nodes(counts), order) for order in self._orders]
+            gains = [await self._rehearse_each_pace(self._name_nodes(counts), order) for order in self._orders]
             self._gains[key] = min(gains)
             if gains[0].is_enough and not min(gains).is_enough:
                 self._lost_races[key] = self._orders[gains.index(min(gains))]
             self._progress(1)
         return self._gains[key]
 
-    async def _rehearse(self, nodes: Mapping[str, NodeTemplate], order: ArrivalOrder) -> _Gain:
+    async def _rehearse_each_pace(self, nodes: Mapping[str, NodeTemplate], order: ArrivalOrder) -> _Gain:
+        """Nodes are enough only if they are so whether or not the controllers keep up with kubectl."""
+        gain = await self._rehearse(nodes, order, in_turn=False)
+        if gain.is_enough and races_with_controllers(self._cluster, self.manifests):
+            return await self._rehearse(nodes, order, in_turn=True)
+        return gain
+
+    async def _rehearse(self, nodes: Mapping[str, NodeTemplate], order: ArrivalOrder, *, in_turn: bool) -> _Gain:
         cluster = self._cluster
         async with cluster.trial():
             is_complete = not await self.add(nodes, order)
             logs = [cluster.experiment.log]
             if self.manifests:
-                prediction = await predict(cluster, self.manifests, scripts=False)
+                prediction = await predict(cluster, self.manifests, scripts=False, in_turn=in_turn)
                 logs.append(cluster.experiment.log)
                 is_complete &= not prediction.list_problems() and not list_lost_victims(cluster)
             gain = self._measure(logs, is_complete=is_complete)

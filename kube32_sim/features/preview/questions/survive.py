@@ -200,6 +200,8 @@ async def _wait_for_recovery(cluster: ClusterCopy, nodes: Collection[str], pods:
     for pod in list_movable_pods(cluster, nodes) if cluster.is_upstream else ():
         if compute_tolerated_seconds(pod, "node.kubernetes.io/unreachable", "") > MAX_TOLERATION:
             cluster.warnings.add(Kind.FAILURE_TOLERATED, get_namespaced_name(pod))
+        else:
+            cluster.warnings.add(Kind.EVICTIONS_STOPPED, get_namespaced_name(pod))
     # An evicted pod on a failed node stays Terminating, because no kubelet confirms that it has stopped. A ReplicaSet
     # replaces it anyway. For the controllers that wait, delete it, as an administrator would.
     for pod in pods:

@@ -68,6 +68,14 @@ def test_explain_does_not_advise_freeing_room_that_a_pod_on_the_board_waits_for(
     assert "delete" not in list_remedies(answer)
 
 
+def test_explain_does_not_advise_freeing_room_for_which_a_waiting_pod_races_with_a_pending_one():
+    waiting = with_limit(build_workload("Pod", "waiting", "10Ki"), "120Ki")
+    existing = [build_workload("Pod", "old", "120Ki"), waiting, build_workload("Pod", "pending", "120Ki")]
+    scenario = Scenario({}, [BOARD], existing, [])
+    assert "delete" not in list_remedies(ask_about(scenario, "--explain", "waiting"))
+    assert "delete" not in list_remedies(ask_about(scenario, "--explain", "pending"))
+
+
 def test_explain_does_not_advise_a_node_with_which_a_preempted_pod_is_still_lost():
     manifests = [
         build_workload("Deployment", "urgent", "12Gi", 2, priorityClassName="urgent"),
@@ -75,6 +83,13 @@ def test_explain_does_not_advise_a_node_with_which_a_preempted_pod_is_still_lost
     ]
     scenario = Scenario(KUBERNETES, [MACHINE], [build_workload("Pod", "old", "12Gi")], manifests)
     changes = ask_about(scenario, "--explain", "urgent-1").status["changes"]
+    assert "add one linux node like n0" not in [change["text"] for change in changes]
+
+
+def test_explain_does_not_advise_a_node_that_earlier_workloads_of_the_file_may_fill():
+    manifests = [build_workload("Deployment", "web", "4Gi"), build_workload("Pod", "new", "13Gi")]
+    scenario = Scenario(KUBERNETES, [MACHINE], [build_workload("Pod", "old", "10Gi")], manifests)
+    changes = ask_about(scenario, "--explain", "new").status["changes"]
     assert "add one linux node like n0" not in [change["text"] for change in changes]
 
 

@@ -175,7 +175,7 @@ def test_boards_lose_as_many_pods_as_predicted(run_cli, question):
             for name in ("one", "two")[: rng.randint(1, 2)]:
                 cluster.apply(build_board_workload(rng, name))
                 cluster.advance(15)
-            node = cluster.list("nodes")[-1]["metadata"]["name"]  # The first is the control plane.
+            node = cluster.list("nodes", labels="!node-role.kubernetes.io/control-plane")[0]["metadata"]["name"]
             before = count_running_pods(cluster)
             status = status_of(run_preview(run_cli, cluster, question, node if question == "--drain" else "node"))
             if question == "--drain":
@@ -184,7 +184,7 @@ def test_boards_lose_as_many_pods_as_predicted(run_cli, question):
                 for pod in cluster.list("pods", fields=f"spec.nodeName={node}"):
                     evict(cluster, pod["metadata"]["name"])
             else:
-                stranded = status["survival"]["losses"][-1]["stranded"]
+                (stranded,) = (loss["stranded"] for loss in status["survival"]["losses"] if loss["name"] == node)
                 cluster.fault(node)
             cluster.advance(400)
             assert (before - count_running_pods(cluster)).total() == len(stranded), seed

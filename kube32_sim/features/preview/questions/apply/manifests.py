@@ -157,7 +157,8 @@ class Applier:
                 )
             await self._cluster.settle()
 
-    async def apply(self, manifests: Iterable[Manifest]) -> None:
+    async def apply(self, manifests: Iterable[Manifest], *, in_turn: bool = False) -> None:
+        """Apply manifests at once, or with `in_turn`, let the controllers create each workload's pods in between."""
         unprepared: set[str] = set()
         for manifest in manifests:
             # In a real cluster, controllers prepare a new namespace, quota or CRD (for example, by creating the default
@@ -188,6 +189,8 @@ class Applier:
                 self.rejections += [f"{manifest.display_name}: {text}" for text in _describe_error(error)]
                 self.quota_rejections += error.denied_by == "quota"
             self._report_server_warnings(manifest)
+            if in_turn and is_workload(manifest):
+                await self._cluster.catch_up()
             scopes = {"Namespace": manifest.name, "ResourceQuota": manifest.namespace, CRD_KIND: CRD_KIND}
             if manifest.kind in scopes:
                 unprepared.add(scopes[manifest.kind])

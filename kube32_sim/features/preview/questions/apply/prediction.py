@@ -92,19 +92,29 @@ async def predict(
     limit: int = 0,
     scripts: bool = True,
     is_partial: bool = False,
+    in_turn: bool = False,
 ) -> Prediction:
     """Apply manifests to the copy, which keeps the result, and describe what happened.
 
     With `details`, each placement has the results of all nodes, or of the best `limit` nodes if that is not 0.
     With `scripts`, the containers of the new pods are run to see whether they fail, and `BystanderCheck` runs.
-    See `Audit` for `is_partial`.
+    See `Audit` for `is_partial`, and `Applier.apply` for `in_turn`.
 
     Raises:
         PreviewError: The scheduling algorithm does not support a node or pod.
     """
     application = Application(cluster, manifests, is_partial=is_partial)
-    await application.run(details=details, limit=limit)
+    await application.run(details=details, limit=limit, in_turn=in_turn)
     return await application.describe(scripts=scripts)
+
+
+def races_with_controllers(cluster: ClusterCopy, manifests: Iterable[Manifest]) -> bool:
+    """Return whether a controller may or may not create a workload's pods before kubectl sends the next workload.
+
+    kube32's controllers wait for their next pass, and so always come last.
+    """
+    kinds = [manifest.kind for manifest in manifests if is_workload(manifest)]
+    return cluster.is_upstream and any(kind != "Pod" for kind in kinds[:-1])
 
 
 def _list_started_pods(cluster: ClusterCopy, placements: Iterable[Placement]) -> list[JsonObject]:
@@ -144,7 +154,7 @@ class Application:
     def rejections(self) -> Sequence[str]:
         return self._applier.rejections
 
-    async def run(self, *, details: bool = False, limit: int = 0) -> None:
+    async def run(self, *, details: bool = False, limit: int = 0, in_turn: bool = False) -> None:
         """Start an experiment, and apply the manifests between their hooks. See `predict` for the arguments."""
         cluster = self._cluster
         cluster.start_experiment(details=details, limit=limit)
@@ -158,7 +168,7 @@ class Application:
         if self._hook_failures:
             return
         await cluster.catch_up()
-        await applier.apply(release.main)
+        await applier.apply(release.main, in_turn=in_turn)
         await _remove_job_deadlines(cluster, applier, release.main)
         # Carry over the errors of controllers that could not create pods before the change. They may be in a long
         # backoff, and would otherwise not report the error again in time.

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
+from itertools import product
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.errors import ApiError
@@ -13,11 +14,12 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_active
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.cluster_copy.change_log import find_workload, list_workload_pods
-from kube32_sim.features.preview.cluster_copy.new_nodes import ArrivalOrder, list_arrival_orders
+from kube32_sim.features.preview.cluster_copy.new_nodes import ArrivalOrder, has_daemon_race, list_arrival_orders
 from kube32_sim.features.preview.cluster_copy.pod_roles import describe_startup_problem, is_tied_to_node
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
+from kube32_sim.features.preview.cluster_copy.waiting_pods import list_contested_boards
 from kube32_sim.features.preview.questions.apply.placements import PlacementReporter, count_desired_pods
-from kube32_sim.features.preview.questions.apply.prediction import predict
+from kube32_sim.features.preview.questions.apply.prediction import predict, races_with_controllers
 from kube32_sim.features.preview.questions.explain.actions import InapplicableChangeError, get_owner, make_changes
 from kube32_sim.features.preview.questions.explain.pod_changes import ProposedChange
 from kube32_sim.features.preview.results import Placement, Prediction, Workload
@@ -70,27 +72,34 @@ class SuggestionTrials:
         self._failing = Counter(item.pod.workload for item in prediction.placements if not item.would_run)
         self._problems = _list_other_problems(prediction)
         self._outages = set(explained.experiment.outages)
+        self._contested_boards = list_contested_boards(cluster)
         self.has_lost_race = False
 
     def can_delete(self, pod: JsonObject) -> bool:
-        """Return whether a pod belongs to another workload, and exists before the manifests are applied."""
-        stored = self._cluster.store.get(PODS, get_namespaced_name(pod))
-        return stored is not None and find_workload(self._cluster.store, pod) != self._workload
+        """Return whether a pod is another workload's, exists before the manifests do, and frees uncontested room."""
+        store = self._cluster.store
+        exists = store.get(PODS, get_namespaced_name(pod)) is not None
+        is_own = find_workload(store, pod) == self._workload
+        return exists and not is_own and pod["spec"]["nodeName"] not in self._contested_boards
 
     async def run(self, changes: Sequence[ProposedChange]) -> TrialResult | None:
         """Return what the changes achieve, or None unless more pods of the workload then run, without harm."""
         adds_node = any(change.new_node for change in changes)
+        orders = list_arrival_orders(self._cluster) if adds_node else [ArrivalOrder.DAEMONS_FIRST]
+        paces = (False, True) if races_with_controllers(self._cluster, self._manifests) else (False,)
         results: list[TrialResult] = []
-        for order in list_arrival_orders(self._cluster) if adds_node else [ArrivalOrder.DAEMONS_FIRST]:
+        for order, in_turn in product(orders, paces):
             async with self._cluster.trial():
-                result = await self._rehearse(changes, order)
+                result = await self._rehearse(changes, order, in_turn=in_turn)
             if result is None:
-                self.has_lost_race |= bool(results)
+                self.has_lost_race |= order is not ArrivalOrder.DAEMONS_FIRST and has_daemon_race(self._cluster)
                 return None
             results.append(result)
         return max(results, key=lambda result: result.still_pending)
 
-    async def _rehearse(self, changes: Sequence[ProposedChange], order: ArrivalOrder) -> TrialResult | None:
+    async def _rehearse(
+        self, changes: Sequence[ProposedChange], order: ArrivalOrder, *, in_turn: bool
+    ) -> TrialResult | None:
         cluster = self._cluster
         try:
             manifests = await make_changes(cluster, changes, self._pod, self._workload, self._manifests, order=order)
@@ -102,7 +111,7 @@ class SuggestionTrials:
             return None
         victims = PlacementReporter(cluster, {}).list_victims()
         if manifests:
-            prediction = await predict(cluster, manifests, scripts=False)
+            prediction = await predict(cluster, manifests, scripts=False, in_turn=in_turn)
             has_new_problem = not _list_other_problems(prediction) <= self._problems
             if has_new_problem or self._has_done_harm(changes, prediction.placements, allowed=self._failing):
                 return None

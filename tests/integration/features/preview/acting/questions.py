@@ -36,6 +36,7 @@ from tests.integration.features.preview.acting.scenarios import (
 # A no that names a race is right even if this cluster happens to win the race.
 Verdict = Literal["yes", "no", "race", "wrong yes", "wrong no"]
 EVICTION_SECONDS = 480  # A failed node is noticed within a minute, and its pods tolerate that for five more.
+SLOW_TAINT_SECONDS = 100  # Kubernetes taints one node in this time, if most of a large zone has failed.
 
 
 class Answer(NamedTuple):
@@ -197,7 +198,7 @@ def fail_nodes(cluster: Kube32, nodes: Sequence[str]) -> bool:
         return False
     for node in nodes:
         cluster.fault(f"node/{node}")
-    cluster.advance(EVICTION_SECONDS)
+    cluster.advance(EVICTION_SECONDS + SLOW_TAINT_SECONDS * (len(nodes) - 1))
     return True
 
 
