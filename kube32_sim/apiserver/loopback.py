@@ -370,7 +370,7 @@ class LocalClient(EventClient, HeartbeatClient):
 
     async def repeat_event(self, namespace: str, name: str, fields: JsonObject, time: float) -> None:
         request = self._build_request(self._resolve_type(EVENTS), namespace, name)._replace(time=format_rfc3339(time))
-        await self._registry.patch(request, lambda current: orjson.loads(orjson.dumps(current | fields)))
+        await self._event_writer.repeat(request, fields)
 
     async def update(self, resource: Resource, namespace: str, obj: JsonObject, *, subresource: str = "") -> JsonObject:
         resource_type = self._resolve_type(resource, "update")

@@ -1,16 +1,20 @@
 """Store the Events of the simulator's own controllers and kubelets, which are most of the writes that start a pod.
 
 These Events are valid by construction and differ only in their values, so they are neither decoded nor validated, and
-share their managedFields. The stored object is the same as after a regular create.
+share their managedFields. The stored object is the same as after a regular create or patch.
 """
 
 from __future__ import annotations
 
 from itertools import compress
 
+import orjson
+
 from kube32_sim.apimachinery.group_resources import EVENTS, QUOTAS
+from kube32_sim.apimachinery.managedfields.fieldset import build_field_element
+from kube32_sim.apimachinery.meta import get_managed_fields
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apiserver.admission.request import CREATE
+from kube32_sim.apiserver.admission.request import CREATE, UPDATE
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
 
@@ -18,7 +22,7 @@ MAX_MESSAGE_LENGTH = 1024  # A longer message might exceed a size limit.
 
 
 class OwnEventWriter:
-    """Creates core/v1 Events that `client.runtime.recorder` has built."""
+    """Creates and repeats the core/v1 Events that `client.runtime.recorder` has built."""
 
     def __init__(self, registry: Registry) -> None:
         self._registry = registry
@@ -43,6 +47,20 @@ class OwnEventWriter:
         event["metadata"]["creationTimestamp"] = context.now
         await store.create(EVENTS, request.key, event)
 
+    async def repeat(self, request: WriteRequest, fields: JsonObject) -> None:
+        """Set the fields that count an Event's occurrences at `request.time`, or raise ApiError like a patch."""
+        registry = self._registry
+        store = registry.store
+        await store.wait_until_writable()
+        plan = registry.planner.get_plan(request.resource_type, UPDATE)
+        stored = None if store.is_optimistic or plan.may_suspend or plan.hooks else store.get(EVENTS, request.key)
+        event = None if stored is None else stored.copy()
+        if event is None or not _keeps_ownership(event, request.manager, fields):
+            await registry.patch(request, lambda current: orjson.loads(orjson.dumps(current | fields)))
+            return
+        event["metadata"]["managedFields"][0]["time"] = request.time
+        await store.update(EVENTS, request.key, lambda _: event | fields, force=True)
+
     def _set_managed_fields(self, request: WriteRequest, event: JsonObject, now: str) -> None:
         if now != self._time:
             self._time = now
@@ -53,3 +71,12 @@ class OwnEventWriter:
         else:
             self._registry.fields.create(self._registry.build_manager_info(request), event)
             self._managed_fields[key] = event["metadata"]["managedFields"]
+
+
+def _keeps_ownership(event: JsonObject, manager: str, fields: JsonObject) -> bool:
+    """Return whether setting `fields` changes an Event, and nothing in its managedFields but the time."""
+    entries = get_managed_fields(event) or ()
+    if len(entries) != 1 or (entries[0]["manager"], entries[0]["apiVersion"]) != (manager, "v1"):
+        return False
+    owned = entries[0]["fieldsV1"]
+    return all(build_field_element(name) in owned for name in fields) and not fields.items() <= event.items()
