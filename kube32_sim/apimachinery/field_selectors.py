@@ -52,7 +52,8 @@ class FieldSelector:
         Use this after an index lookup has already satisfied that requirement.
         """
         satisfied = (path, "=", self.get_required_value(path))
-        return FieldSelector(requirement for requirement in self.requirements if requirement != satisfied)
+        remaining = [requirement for requirement in self.requirements if requirement != satisfied]
+        return FieldSelector(remaining) if remaining else ALL_FIELDS
 
     def __repr__(self) -> str:
         return f"FieldSelector({self.text!r})"
@@ -148,7 +149,7 @@ def compile_field_selector(text: str, resource_type: ResourceType) -> FieldSelec
         is_known = path == "metadata.name" or path in selectable or path in aliases
         if not is_known and not _is_namespace_field(path, resource_type):
             raise _build_unknown_field_error(path, resource_type)
-    if not aliases:
+    if not any(requirement.path in aliases for requirement in selector.requirements):
         return selector
     return FieldSelector(r._replace(path=aliases.get(r.path, r.path)) for r in selector.requirements)
 

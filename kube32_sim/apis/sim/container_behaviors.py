@@ -212,14 +212,16 @@ def matches_container(match: Mapping[str, str], pod: JsonObject, container: Json
     metadata = pod["metadata"]
     if match.get("namespace") not in (None, "", metadata.get("namespace")):
         return False
-    values = {
-        "image": container.get("image", ""),
-        "container": container["name"],
-        "command": " ".join((*(container.get("command") or ()), *(container.get("args") or ()))),
-    }
-    if not all(fnmatchcase(value, match.get(field) or "*") for field, value in values.items()):
+    if (image := match.get("image")) and not fnmatchcase(container.get("image", ""), image):
         return False
-    return parse_label_selector(match.get("labelSelector") or "").matches(metadata.get("labels") or {})
+    if (name := match.get("container")) and not fnmatchcase(container["name"], name):
+        return False
+    if command := match.get("command"):
+        line = " ".join((*(container.get("command") or ()), *(container.get("args") or ())))
+        if not fnmatchcase(line, command):
+            return False
+    selector = match.get("labelSelector")
+    return not selector or parse_label_selector(selector).matches(metadata.get("labels") or {})
 
 
 def matches_node(match: Mapping[str, str], pod: JsonObject, node_labels: Mapping[str, str]) -> bool:
@@ -227,8 +229,10 @@ def matches_node(match: Mapping[str, str], pod: JsonObject, node_labels: Mapping
     node_name = pod["spec"].get("nodeName")
     if not node_name:
         return True
-    has_name = fnmatchcase(node_name, match.get("node") or "*")
-    return has_name and parse_label_selector(match.get("nodeSelector") or "").matches(node_labels)
+    if (name := match.get("node")) and not fnmatchcase(node_name, name):
+        return False
+    selector = match.get("nodeSelector")
+    return not selector or parse_label_selector(selector).matches(node_labels)
 
 
 def parse_container_behavior(obj: JsonObject) -> ContainerBehavior:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import base64
 import posixpath
 import re
-from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import islice
@@ -65,8 +64,10 @@ def build_selection(
 
 def _find_exact_match_fields(fields: FieldSelector) -> dict[str, str]:
     """Return the required value of each field whose only requirement is an equality."""
-    counts = Counter(requirement.path for requirement in fields.requirements)
-    return {path: value for path, op, value in fields.requirements if op == "=" and counts[path] == 1}
+    values: dict[str, str | None] = {}
+    for path, op, value in fields.requirements:
+        values[path] = value if op == "=" and path not in values else None
+    return {path: value for path, value in values.items() if value is not None}
 
 
 @dataclass(frozen=True, slots=True)

@@ -69,12 +69,12 @@ class Acceptor:
         self._silence_timeout = silence_timeout
         self._log_limiter = LogRateLimiter(log)
         self._loop = asyncio.get_running_loop()
-        self._listeners: list[socket.socket] = []
+        self._listeners: dict[socket.socket, int] = {}  # each with its address family, which is slow to read
         self._tasks: dict[asyncio.Task[None], socket.socket] = {}  # each with the socket on which it works
 
     def listen(self, listeners: list[socket.socket]) -> None:
         """Accept connections on bound sockets, which `stop` closes."""
-        self._listeners = listeners
+        self._listeners = {listener: listener.family for listener in listeners}
         for listener in listeners:
             listener.setblocking(False)
             listener.listen(LISTEN_BACKLOG)
@@ -82,7 +82,7 @@ class Acceptor:
 
     async def stop(self) -> None:
         """Stop listening, and close the connections that have not been passed on."""
-        listeners, self._listeners = self._listeners, []
+        listeners, self._listeners = self._listeners, {}
         for listener in listeners:
             with suppress(NotImplementedError):
                 self._loop.remove_reader(listener)
@@ -129,12 +129,16 @@ class Acceptor:
 
     def _accept_all(self, listener: socket.socket) -> None:
         """Accept the connections in the kernel's queue. The bound keeps a flood of them from blocking the loop."""
-        with suppress(BlockingIOError):
-            for _ in range(LISTEN_BACKLOG):
-                with suppress(ConnectionError):  # The client has already left.
-                    # The public `accept` would call `socket.socket`.
-                    descriptor, _ = listener._accept()  # type: ignore[attr-defined]
-                    self._serve(Socket(listener.family, socket.SOCK_STREAM, listener.proto, descriptor))
+        family = self._listeners[listener]
+        for _ in range(LISTEN_BACKLOG):
+            try:
+                # The public `accept` would call `socket.socket`.
+                descriptor, _ = listener._accept()  # type: ignore[attr-defined]
+            except BlockingIOError:
+                return
+            except ConnectionError:  # The client has already left.
+                continue
+            self._serve(Socket(family, socket.SOCK_STREAM, listener.proto, descriptor))
 
     async def _retry_later(self, listener: socket.socket, error: OSError) -> None:
         if error.errno in (errno.EMFILE, errno.ENFILE):
