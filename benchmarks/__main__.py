@@ -68,6 +68,7 @@ BENCHMARKS: dict[str, Benchmark] = {
     "deployment": scheduling.measure_deployment,
     "start-pods": pod_starts.measure_pod_starts,
     "boards": boards.measure_boards,
+    "kubelet-requests": kubelet_scripts.measure_steady_requests,
     "kubelet-scripts": kubelet_scripts.measure_fleets,
     "month": clock.measure_idle_month,
     "month-blocked": clock.measure_blocked_months,

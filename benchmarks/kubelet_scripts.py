@@ -20,9 +20,11 @@ import threading
 import time
 from collections import Counter
 from collections.abc import Iterator
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, redirect_stdout
 from dataclasses import dataclass
 from math import inf
+from statistics import median
+from typing import Any
 
 import aiohttp
 from prometheus_client.parser import text_string_to_metric_families
@@ -36,6 +38,10 @@ from kube32_sim.apimachinery.types import JsonObject
 SCRIPTS_PER_PROCESS = 250
 MAX_SCRIPTS = 10_000
 POLL_SECONDS, HEARTBEAT_SECONDS = 1.0, 5.0
+POLLS_PER_HEARTBEAT = round(HEARTBEAT_SECONDS / POLL_SECONDS)
+REQUESTS_PER_HEARTBEAT = 3  # the Lease, the Node's status and the metrics
+STEADY_SCRIPTS = 50
+STEADY_GOAL = 2.3  # times the CPU time of the bare server
 OBSERVED_SECONDS = 20.0  # This is longer than a Lease lasts, so a node whose heartbeats stop fails within its step.
 BUSY_SCRIPTS, BUSY_CONNECTIONS = 500, 32
 NOT_READY_EVENTS = "/api/v1/events?fieldSelector=reason=NodeNotReady"
@@ -169,6 +175,41 @@ async def measure_largest_fleet(bench: Bench) -> list[Measurement]:
     return [*results, Measurement("kubelet-scripts", title, largest, "scripts", 150, higher_is_better=True)]
 
 
+async def measure_steady_requests(bench: Bench) -> list[Measurement]:
+    """Compare the CPU time of an idle script's requests with that of a bare server, which gets the same bodies."""
+    example = _load_kubelet_class()
+
+    class BaselineKubelet(example):  # type: ignore[misc,valid-type]
+        def send(self, method: str, path: str, body: object = None, tolerate: object = ()) -> object:
+            return super().send(method, "/json", body or {"items": []})
+
+    def run_periods(kubelets: list[Any]) -> None:
+        for kubelet in kubelets:
+            for _ in range(POLLS_PER_HEARTBEAT):
+                kubelet.sync()
+            kubelet.heartbeat()
+
+    async with bench.run_server() as server:
+        baseline = await bench.ensure_baseline()
+        fleets = {
+            process: [kind(f"127.0.0.1:{process.port}", f"desk-{number}") for number in range(STEADY_SCRIPTS)]
+            for process, kind in ((server, example), (baseline, BaselineKubelet))
+        }
+        with redirect_stdout(None):
+            for kubelet in fleets[server]:
+                kubelet.register()
+        seconds: dict[Process, list[float]] = {process: [] for process in fleets}
+        for _ in range(5 * bench.runs):  # The servers take turns, so that both see changes in the machine's speed.
+            for process, kubelets in fleets.items():
+                before = process.read_cpu_seconds()
+                await asyncio.to_thread(run_periods, kubelets)
+                seconds[process].append(process.read_cpu_seconds() - before)
+    requests = STEADY_SCRIPTS * (POLLS_PER_HEARTBEAT + REQUESTS_PER_HEARTBEAT)
+    cost, baseline_cost = (1000 * median(seconds[process]) / requests for process in (server, baseline))
+    title = "steady request of a kubelet script, 1 connection each"
+    return [Measurement("kubelet-requests", title, cost, "ms", STEADY_GOAL * baseline_cost, baseline=baseline_cost)]
+
+
 def _iter_creates(seconds: float) -> Iterator[bytes]:
     end = time.perf_counter() + seconds
     for number in itertools.count():
@@ -197,9 +238,13 @@ def _is_ready(node: JsonObject) -> bool:
     return any(condition["type"] == "Ready" and condition["status"] == "True" for condition in conditions)
 
 
+def _load_kubelet_class() -> Any:
+    return runpy.run_path(str(ROOT / "examples" / "esp32_kubelet.py"))["Kubelet"]
+
+
 def run_scripts(port: int, prefix: str, count: int) -> None:
     """Start the scripts over one heartbeat period, so that their requests are spread evenly."""
-    kubelet_class = runpy.run_path(str(ROOT / "examples" / "esp32_kubelet.py"))["Kubelet"]
+    kubelet_class = _load_kubelet_class()
     sys.stdout = sys.stderr  # Nobody reads the pipe of stdout, so it would fill up and block the scripts.
     for number in range(count):
         kubelet = kubelet_class(f"127.0.0.1:{port}", f"{prefix}-{number}")
