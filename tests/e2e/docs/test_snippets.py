@@ -161,7 +161,7 @@ def test_readme_commands_print_no_warning() -> None:
 def test_fleet_tutorial_example_passes(tmp_path: Path) -> None:
     assert blocks(Page("docs/tutorial/fleet.md").text, "ini") == [(CLONE / "examples/fleet/pytest.ini").read_text()]
     command = "pytest -q -p no:cacheprovider --basetemp=$HOME/temp examples/fleet"
-    assert "1 passed" in run(f"python -m {command}", user_environment(tmp_path, tmp_path / "none"))
+    assert "2 passed" in run(f"python -m {command}", user_environment(tmp_path, tmp_path / "none"))
 
 
 @pytest.mark.parametrize("name", ["flaky-api.yaml", "busy-api.yaml"])

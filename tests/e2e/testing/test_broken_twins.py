@@ -34,6 +34,11 @@ def write_three_boards_project(suite: Suite) -> None:
     shutil.copytree(EXAMPLES / "aiohttp_kubelet", suite.home, dirs_exist_ok=True)
 
 
+def write_fleet_project(suite: Suite) -> None:
+    shutil.copytree(EXAMPLES / "fleet", suite.home / "fleet", ignore=shutil.ignore_patterns("__pycache__"))
+    shutil.copy(EXAMPLES / "agent.yaml", suite.home)
+
+
 def write_kopf_project(suite: Suite) -> None:
     shutil.copytree(EXAMPLES / "operators/blinky", suite.home / "operators/blinky")
     shutil.copy(EXAMPLES / "testing/pytest.ini", suite.home)
@@ -140,6 +145,31 @@ def drop_lost_pods(name, spec, **_):
 def build_deployment("""
 
 TWINS = [
+    *(
+        Twin(
+            write_project=write_fleet_project,
+            test="test_rollout_halts_at_the_failing_batch",
+            mistake=mistake,
+            old=old,
+            new=new,
+            fails_at=fails_at,
+        )
+        for mistake, old, new, fails_at in [
+            ("ignores-restarts", ' and container["restartCount"] == 0', "", "assert roll_out("),
+            (
+                "uses-the-models",
+                "    for zone in ZONES:",
+                "    core.list_node()\n    for zone in ZONES:",
+                "assert roll_out(",
+            ),
+            (
+                "updates-all-zones",
+                "in list_agents(core, boards):",
+                'in read(core.list_namespaced_pod, "default"):',
+                "assert list_updated_zones(",
+            ),
+        ]
+    ),
     Twin(
         write_project=write_kubelet_guide_project,
         test="test_power_cut",
