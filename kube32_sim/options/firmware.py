@@ -1,4 +1,4 @@
-"""The versions of kube32 that `--firmware` selects. `docs/reference/firmware.md` compares them."""
+"""The versions of kube32 that `--firmware` selects. `docs/reference/profiles.md#firmware` compares them."""
 
 from __future__ import annotations
 

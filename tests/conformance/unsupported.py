@@ -1,4 +1,4 @@
-"""List the unsupported requests for docs/reference/compatibility.md.
+"""List the unsupported requests for docs/reference/differences.md.
 
 `test_compatibility.py` sends each one to a namespace with a running pod and a Service, both named `it`.
 """

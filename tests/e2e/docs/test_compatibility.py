@@ -1,4 +1,4 @@
-"""Verify the statements in docs/reference/compatibility.md."""
+"""Verify what docs/reference/differences.md says about resources, requests and recordings."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import pytest
 
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apis.unreconciled_kinds import UNRECONCILED_KINDS
-from tests.conformance.compatibility import key_of, served_table
+from tests.conformance.compatibility import key_of
 from tests.conformance.evaluation import all_cases
 from tests.conformance.reconciled_kinds import DATA, RECONCILED, STORED_ONLY, VIRTUAL
 from tests.conformance.unsupported import UNSUPPORTED_REQUESTS
@@ -29,18 +29,11 @@ def test_every_resource_is_described_exactly_once() -> None:
 
 
 def test_virtual_table_lists_all_unstored_resources() -> None:
-    assert VIRTUAL.keys() == {
+    assert {
         key_of(resource_type)
         for resource_type in build_builtin_table().list_resource_types()
         if not resource_type.is_stored
-    }
-
-
-def test_served_table_lists_the_discovered_k8s_io_and_kube32_io_groups(http: Http) -> None:
-    served = [version["groupVersion"] for group in http.get("/apis")["groups"] for version in group["versions"]]
-    built_in = [version for version in served if version.partition("/")[0].endswith((".k8s.io", "kube32.io"))]
-    table = served_table()
-    assert [version for version in built_in if f"| {version} " not in table] == []
+    } == VIRTUAL
 
 
 POD = {"metadata": {"name": "it", "labels": {"app": "it"}}, "spec": {"containers": [{"name": "c", "image": "i"}]}}

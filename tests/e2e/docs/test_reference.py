@@ -17,13 +17,14 @@ from kube32_sim.kubelet.node.objects import build_node_labels, format_amounts
 from kube32_sim.kubelet.node_types import KIB, load_board_types, load_machine_types
 from kube32_sim.options.admission import DEFAULT_PLUGINS, OPTIONAL_PLUGINS, UNSIMULATED_PLUGINS
 from kube32_sim.scheduler.kubernetes.profiles import PLUGINS
-from tests.conformance.compatibility import render_compatibility
+from kube32_sim.version import KUBERNETES_RELEASE
+from tests.conformance.compatibility import describe_score, list_compatibility_tables
 from tests.e2e.docs.generators import list_field_tables, render_api_types, render_commands
 from tests.e2e.docs.python_api import render_python_api
 from tests.support.documents import Page
 
 BOARDS_PAGE = Page("docs/reference/boards.md")
-CONTROL_PLANE_PAGE = Page("docs/reference/control-plane.md")
+DIFFERENCES_PAGE = Page("docs/reference/differences.md")
 
 
 def format_names(names: Iterable[str]) -> str:
@@ -63,8 +64,14 @@ def test_python_api_page_is_up_to_date() -> None:
     Page("docs/reference/python-api.md").check_text(render_python_api())
 
 
-def test_compatibility_page_is_up_to_date() -> None:
-    Page("docs/reference/compatibility.md").check_text(render_compatibility())
+def test_compatibility_tables_are_up_to_date() -> None:
+    for header, rows in list_compatibility_tables().items():
+        DIFFERENCES_PAGE.check_table(header, rows)
+
+
+def test_differences_page_states_the_served_release_and_the_score() -> None:
+    assert f"resources of Kubernetes {KUBERNETES_RELEASE}." in DIFFERENCES_PAGE.text
+    assert describe_score() in DIFFERENCES_PAGE.text
 
 
 def test_tables_of_fields_are_up_to_date() -> None:
@@ -114,13 +121,14 @@ def test_label_table_is_up_to_date() -> None:
 
 
 def test_controller_table_is_up_to_date() -> None:
-    rows = []
+    names: dict[str, dict[str, list[str]]] = {}
     for name, row in sorted({row.name: row for row in CONTROLLERS}.items()):
-        profiles = sorted(profile for other in CONTROLLERS if other.name == name for profile in other.profiles)
-        aliases = format_names(row.aliases)
+        profiles = [profile for other in CONTROLLERS if other.name == name for profile in other.profiles]
         enabled = f"with `{row.enabled}`" if isinstance(row.enabled, str) else row.enabled.value
-        rows.append([f"`{name}`", "both" if len(profiles) > 1 else profiles[0], aliases, enabled])
-    CONTROL_PLANE_PAGE.check_table(["Controller", "Profiles", "Aliases", "Enabled"], rows)
+        columns = names.setdefault(enabled, {"both": [], "kube32": [], "kubernetes": []})
+        columns["both" if len(profiles) > 1 else profiles[0]].append(name)
+    rows = [[enabled, *map(format_names, columns.values())] for enabled, columns in sorted(names.items())]
+    DIFFERENCES_PAGE.check_table(["Enabled", "Both profiles", "Only `kube32`", "Only `kubernetes`"], rows)
 
 
 def test_unsimulated_controller_table_is_up_to_date() -> None:
@@ -128,11 +136,11 @@ def test_unsimulated_controller_table_is_up_to_date() -> None:
     for row in UNSIMULATED_CONTROLLERS:
         names.setdefault(row.reason, []).append(row.name)
     rows = [[format_names(group), reason] for reason, group in names.items()]
-    CONTROL_PLANE_PAGE.check_table(["Controllers", "Why they are not simulated"], rows)
+    DIFFERENCES_PAGE.check_table(["Controllers", "Why they are not simulated"], rows)
 
 
 def test_all_scheduler_plugins_are_documented() -> None:
-    text = Page("docs/reference/kube-scheduler.md").text
+    text = DIFFERENCES_PAGE.text
     assert [name for name in PLUGINS if not re.search(rf"\b{name}\b", text)] == []
 
 
@@ -142,7 +150,7 @@ def test_admission_plugin_table_is_up_to_date() -> None:
         ["Optional", format_names(OPTIONAL_PLUGINS)],
         ["Not simulated", format_names(UNSIMULATED_PLUGINS)],
     ]
-    CONTROL_PLANE_PAGE.check_table(["State", "Admission plugins"], rows)
+    DIFFERENCES_PAGE.check_table(["State", "Admission plugins"], rows)
 
 
 def test_all_annotations_and_faults_are_documented() -> None:
