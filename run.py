@@ -210,7 +210,7 @@ def is_installed(group: str, fingerprint: str) -> bool:
 def fill_venv(installer: Installer, group: str) -> None:
     """Install a lock file and the clone into the empty .run-venv, or exit with an explanation."""
     if not can_use_cel_wheels():
-        log("this Python cannot use the CEL library, so CEL rules are refused; see docs/reference/platforms.md")
+        log("this Python cannot use the CEL library, so CEL rules are refused; see docs/install.md")
     installer.install_locked(entry for _, entry in select_entries(group))
     installer.install_editable(CLONE)
 

@@ -1,4 +1,4 @@
-# Common API server failures, for testing operators. See docs/how-to/api-errors.md.
+# Common API server failures, for testing operators. See docs/how-to/faults.md.
 apiVersion: sim.kube32.io/v1alpha1
 kind: FaultScenario
 metadata:

@@ -1,4 +1,4 @@
-# Requires --profile kubernetes. See docs/tutorial/kubernetes.md.
+# Requires --profile kubernetes. See docs/how-to/kubernetes.md.
 apiVersion: apps/v1
 kind: Deployment
 metadata: {name: web}

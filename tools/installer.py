@@ -114,7 +114,7 @@ class Installer:
             sys.stderr.write(result.stdout)
             sys.exit(
                 "run.py: the installation failed; see pip's output above. It needs a network connection to PyPI, or to "
-                "the index in pip's settings. For systems that lack a package, see docs/reference/platforms.md."
+                "the index in pip's settings. For systems that lack a package, see docs/install.md."
             )
 
     def _install_with_uv(self, arguments: list[str]) -> str | None:

@@ -15,7 +15,7 @@ import pytest
 
 import run
 
-REASON = "the CEL library has no build for this Python; see docs/reference/platforms.md"
+REASON = "the CEL library has no build for this Python; see docs/install.md"
 _STAND_IN = Path(__file__).with_name("without_cel")
 
 

@@ -25,6 +25,9 @@ DOCUMENTS = sorted(
     ]
 )
 
+# Examples that no page has room for, and that must keep giving their results.
+FURTHER_EXAMPLES = CLONE / "tests/e2e/docs/further_examples"
+
 UPDATE = os.environ.get("UPDATE_DOCS") == "1"
 UPDATE_HINT = "if the change is intended, run this test again with UPDATE_DOCS=1"
 
@@ -42,6 +45,12 @@ class Command:
 def blocks(document: str, language: str) -> list[str]:
     """Return the contents of the fenced code blocks in one language."""
     return re.findall(rf"^```{language}\n(.*?)^```$", document, re.M | re.S)
+
+
+def find_block(document: str, language: str, fragment: str) -> str:
+    """Return the only code block in a language that contains `fragment`."""
+    [block] = (block for block in blocks(document, language) if fragment in block)
+    return block
 
 
 def commands(document: str) -> list[Command]:

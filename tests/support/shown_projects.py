@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import shutil
 
-from tests.support.documents import Page, blocks
+from tests.support.documents import FURTHER_EXAMPLES, Page, blocks
 from tests.support.plugin import Suite
 from tests.support.servers import CLONE
 
@@ -20,7 +20,8 @@ def write_guide_project(suite: Suite, old: str = "", new: str = "") -> None:
     guide = GUIDE.replace(old, new)
     [settings] = blocks(guide, "ini")
     [async_setting] = re.findall(r"`(asyncio_\w+ = \w+)`", guide)
-    program, *tests = blocks(guide, "python")
+    # The later sections show fixtures and scripts, which other tests run.
+    program, *tests = blocks(guide.partition("## Start tests from a prepared cluster")[0], "python")
     suite.settings(settings + async_setting)
     suite.write(boards=program, **{f"test_guide_{number}": text for number, text in enumerate(tests)})
     shutil.copy(CLONE / "examples/esp32_kubelet.py", suite.home)
@@ -48,10 +49,10 @@ def write_kubelet_guide_project(suite: Suite, old: str = "", new: str = "") -> N
 
 
 def write_further_guides_project(suite: Suite, setting: str = "") -> int:
-    """Write the files of the reference and of the guides to mocks and real time, and return the number of tests."""
+    """Write the files of the reference and of the examples of mocks and real time, and return the number of tests."""
     [settings] = blocks(REFERENCE, "toml")
     suite.settings("[pytest]\n" + re.sub(r'^\[.*\]$|"', "", settings, flags=re.M) + setting)
-    pages = Page("docs/how-to/mocks.md").text + Page("docs/how-to/real-time.md").text + REFERENCE
+    pages = Page(FURTHER_EXAMPLES / "mocks.md").text + Page(FURTHER_EXAMPLES / "real-time.md").text + REFERENCE
     # test_pyfakefs.py runs the conftest.py.
     program, *tests = (block for block in blocks(pages, "python") if not block.startswith("# conftest.py"))
     suite.write(probe=program, **{f"test_document_{number}": text for number, text in enumerate(tests)})

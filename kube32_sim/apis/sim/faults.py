@@ -1,4 +1,4 @@
-"""Schemas of `faultscenarios`, served by `features/faults/resource` (see docs/how-to/api-errors.md)."""
+"""Schemas of `faultscenarios`, served by `features/faults/resource` (see docs/how-to/faults.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Schemas of `snapshots`, which import objects verbatim (see docs/how-to/snapshots.md)."""
+"""Schemas of `snapshots`, which import objects verbatim (see docs/how-to/server.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Inject API faults into requests and streams (see docs/reference/api-faults.md).
+"""Inject API faults into requests and streams (see docs/how-to/faults.md).
 
 Faults affect only requests over HTTP, not in-process controllers and kubelets. Rules match resource requests, and an
 outage also fails discovery. The `sim.kube32.io` group and the kube32-sim CLI are exempt, so that a scenario can always

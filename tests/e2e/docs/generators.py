@@ -20,7 +20,7 @@ from tests.support.fields import flatten
 COMMANDS_INTRO = """# Commands
 
 This page is generated from `kube32-sim COMMAND --help`, which also has examples. In a clone, `python3 run.py` is
-equivalent to `kube32-sim`. See [Command-line conventions](cli.md) for credentials and exit codes.
+equivalent to `kube32-sim`. See [Install](../install.md#use-the-command-line) for credentials and exit codes.
 
 ## Connection options
 
@@ -48,12 +48,12 @@ UNEXPANDED_FIELDS = {
 TRANSFER_KINDS = {"Blob", "Snapshot"}
 """Kinds that only the simulator's own commands use, so the page omits their fields."""
 GUIDES = {
-    "kubelet": "scaling",
-    "preview": "preview",
-    "why": "why",
-    "faults": "faults",
-    "snapshot": "snapshots",
-    "envtest": "envtest",
+    "kubelet": "server.md#run-several-replicas",
+    "preview": "preview.md",
+    "why": "why.md",
+    "faults": "faults.md",
+    "snapshot": "server.md#save-and-load-snapshots",
+    "envtest": "kubernetes.md#replace-envtest",
 }
 """The how-to guide of a command, which the page links to instead of repeating its examples."""
 ARGUMENT_COLUMNS = ("Argument", "Description")
@@ -89,7 +89,7 @@ def _render_command(
     yield "\n\n".join([f"{heading} `{title}`", *paragraphs]) + "\n"
     guide = GUIDES.get(title.split()[1])
     if guide and heading == "##":
-        yield f"For examples, see [the guide](../how-to/{guide}.md).\n"
+        yield f"For examples, see [the guide](../how-to/{guide}).\n"
     if subcommands := _subcommands(parser):
         for name, subparser in subcommands.items():
             if subparser.prog.endswith(f" {name}"):  # Skip aliases.

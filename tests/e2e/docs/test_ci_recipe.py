@@ -1,4 +1,4 @@
-"""Run the script in docs/how-to/ci.md.
+"""Run the script in docs/install.md.
 
 The server inherits the script's stderr, so a test would time out if the script left the server running.
 """
@@ -18,7 +18,7 @@ pytestmark = pytest.mark.slow
 
 
 def run_recipe(home: Path, changes: dict[str, str]) -> subprocess.CompletedProcess[str]:
-    [script] = blocks(Page("docs/how-to/ci.md").text, "bash")
+    [script] = blocks(Page("docs/install.md").text, "bash")
     for old, new in changes.items():
         assert old in script
         script = script.replace(old, new)

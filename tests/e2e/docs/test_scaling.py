@@ -1,4 +1,4 @@
-"""Run the example in docs/how-to/scaling.md on free ports and with fewer nodes."""
+"""Run the replicas of docs/how-to/server.md on free ports and with fewer nodes."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from tests.support.waiting import WAIT_TIMEOUT, until
 
 pytestmark = pytest.mark.slow
 
-PAGE = Page("docs/how-to/scaling.md")
+PAGE = Page("docs/how-to/server.md")
 
 
 def substitute(text: str, replacements: dict[str, str]) -> str:
@@ -31,7 +31,8 @@ def test_replicas_share_state_and_survive_leader_kill(tmp_path: Path) -> None:
     with running_etcd(tmp_path) as etcd, ExitStack() as stack:
         replacements = {port: str(reserve_port()) for port in ("6443", "6444", "6445")}
         replacements |= {"2379": str(etcd.port), "500": "4", "1000": "8", "/tmp": str(tmp_path)}
-        text = substitute(PAGE.text, replacements)
+        earlier_sections, _, section = PAGE.text.partition("## Run several replicas")
+        text = substitute(section, replacements)
         _, server_lines, kubelet_lines = (block.splitlines() for block in blocks(text, "sh"))
         servers, urls = [], []
         for number, line in enumerate(server_lines):
@@ -47,7 +48,7 @@ def test_replicas_share_state_and_survive_leader_kill(tmp_path: Path) -> None:
 
         environment = user_environment(tmp_path, tmp_path / "kube32-one")
         originals = {new: old for old, new in replacements.items()}
-        for index, command in enumerate(commands(text)):
+        for index, command in enumerate(commands(text), len(commands(earlier_sections))):
             if "leaseTransitions" in command.text:
                 servers[0].send_signal(signal.SIGKILL)
                 with closing(Http(urls[1])) as client:

@@ -20,19 +20,19 @@ from kube32_sim.kubelet.runtime.local.rules import parse_rule
 from kube32_sim.scheduler.kubernetes.config import parse_scheduler_config
 from kube32_sim.testing import matching
 from kube32_sim.version import KUBERNETES_RELEASE
-from tests.support.documents import DOCUMENTS, Page, blocks, run, user_environment
+from tests.support.documents import DOCUMENTS, FURTHER_EXAMPLES, Page, blocks, find_block, run, user_environment
 from tests.support.http import Http
 from tests.support.servers import CLONE
 
 GENERATED_PAGES = {"commands", "python-api"}
 PAGES_WHOSE_PYTHON_RUNS = {
     "README",
-    "api-errors",
     "external-kubelet",
+    "faults",
     "kestrel",
+    "kubernetes",
     "library",
     "mocks",
-    "permissions",
     "pytest",
     "real-time",
     "testing",
@@ -82,7 +82,7 @@ def list_blocks(language: str) -> list[tuple[str, str]]:
     Leave out generated pages, and the pages for contributors, whose blocks change the repository.
     """
     pages = {CLONE / "README.md", *CLONE.glob("docs/**/*.md")} - set(CLONE.glob("docs/contributing/*.md"))
-    pages = {path for path in pages if path.stem not in GENERATED_PAGES}
+    pages = {path for path in pages if path.stem not in GENERATED_PAGES} | set(FURTHER_EXAMPLES.glob("*.md"))
     return [(path.stem, block) for path in sorted(pages) for block in blocks(Page(path).text, language)]
 
 
@@ -102,6 +102,7 @@ def test_python_blocks_are_run_or_quote_an_example() -> None:
     assert [page for page in others if page not in PAGES_WHOSE_PYTHON_RUNS] == []
     assert others.count("README") == 5, "only the two programs, their tests and Kestrel's example are run"
     assert others.count("external-kubelet") == 2, "only the tests of the half hour and the power cut are run"
+    assert others.count("kubernetes") == 1, "only the check of a Role is run"
     assert others.count("real-time") == 1, "the kubelet's test must quote the example that also runs on MicroPython"
 
 
@@ -140,10 +141,17 @@ def test_page_names_the_served_kubernetes_release(path: str) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("path", ["docs/reference/kestrel.md", "docs/how-to/library.md"])
+@pytest.mark.parametrize("path", ["docs/reference/kestrel.md", "tests/e2e/docs/further_examples/library.md"])
 def test_python_example_prints_documented_output(path: str, tmp_path: Path) -> None:
     page = Page(path)
     (tmp_path / "example.py").write_text("".join(blocks(page.text, "python")), encoding="utf-8")
+    page.check_block("text", run("python -W error ~/example.py", user_environment(tmp_path, tmp_path / "none")))
+
+
+@pytest.mark.slow
+def test_cluster_without_pytest_prints_documented_output(tmp_path: Path) -> None:
+    page = Page("docs/how-to/testing.md")
+    (tmp_path / "example.py").write_text(find_block(page.text, "python", "import Cluster"), encoding="utf-8")
     page.check_block("text", run("python -W error ~/example.py", user_environment(tmp_path, tmp_path / "none")))
 
 

@@ -1,4 +1,4 @@
-"""Verify the statements about SQLite files in docs/how-to/durability.md."""
+"""Verify the statements about SQLite files in docs/how-to/server.md."""
 
 from __future__ import annotations
 

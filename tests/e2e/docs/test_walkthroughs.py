@@ -19,15 +19,25 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.support.documents import Page, blocks, commands, normalize_real, normalize_virtual, run, user_environment
+from tests.support.documents import (
+    FURTHER_EXAMPLES,
+    Page,
+    blocks,
+    commands,
+    find_block,
+    normalize_real,
+    normalize_virtual,
+    run,
+    user_environment,
+)
 from tests.support.servers import CLONE, killable_server
 
 FAST_PAGES = {"README"}
 DEFAULT_ADDRESS = "127.0.0.1:6443"
 PAGES = [
     pytest.param(path, id=path.stem, marks=() if path.stem in FAST_PAGES else pytest.mark.slow)
-    for path in [CLONE / "README.md", *sorted(CLONE.glob("docs/**/*.md"))]
-    if commands(Page(path).text) and path.stem != "scaling"  # test_scaling.py runs that page
+    for path in [CLONE / "README.md", *sorted(CLONE.glob("docs/**/*.md")), *sorted(FURTHER_EXAMPLES.glob("*.md"))]
+    if commands(Page(path).text)
 ]
 
 
@@ -66,13 +76,14 @@ def link_default_kubeconfig(home: Path) -> None:
 @pytest.mark.parametrize("path", PAGES)
 def test_commands_print_documented_output(path: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     page, indexes, normalize = Page(path), count(), normalize_virtual
+    text = page.text.partition("## Run several replicas")[0]  # test_scaling.py runs that section.
     environment = user_environment(tmp_path, tmp_path / "kubeconfig")
     monkeypatch.setenv("PATH", environment["PATH"])  # The server finds local programs there.
     link_default_kubeconfig(tmp_path)
     for folder in ("examples", "manifests"):
         (tmp_path / folder).symlink_to(CLONE / folder)  # The server runs in this directory.
     with ExitStack() as processes:
-        for language, block in re.findall(r"^```(sh|console)\n(.*?)^```$", page.text, re.M | re.S):
+        for language, block in re.findall(r"^```(sh|console)\n(.*?)^```$", text, re.M | re.S):
             for line in block.splitlines() if language == "sh" else ():
                 local_line = re.sub(r"~|\$HOME", str(tmp_path), line).replace("0.0.0.0", "127.0.0.1")
                 words = shlex.split(local_line, comments=True)
@@ -85,20 +96,22 @@ def test_commands_print_documented_output(path: Path, tmp_path: Path, monkeypatc
                     processes.enter_context(running_script(words[1:], page, tmp_path, server.url))
             for command in commands(block):
                 page.check_output(next(indexes), run(command.text, environment), normalize)
-    assert next(indexes) == len(commands(page.text))
+    assert next(indexes) == len(commands(text))
     if path == CLONE / "README.md":
         assert "WARNING" not in server.log.read_text(encoding="utf-8")
 
 
 @pytest.mark.slow
 def test_colleague_keeps_access_when_the_shared_server_restarts(tmp_path: Path) -> None:
-    text = Page("docs/how-to/sharing.md").text
+    guide = Page("docs/how-to/server.md").text.partition("## Share a server")[2]
+    certificates = Page(FURTHER_EXAMPLES / "certificates.md").text
     environment = user_environment(tmp_path, tmp_path / "kubeconfig")
     link_default_kubeconfig(tmp_path)
-    create_tokens, grant_access, hand_out_kubeconfig, create_certificates, _ = blocks(text, "console")
+    create_tokens, grant_access, hand_out_kubeconfig, *_ = blocks(guide, "console")
+    create_certificates = find_block(certificates, "console", "openssl x509")
     first_options, later_options = (
         shlex.split(re.sub(r"~|\$HOME", str(tmp_path), line).replace("0.0.0.0", "127.0.0.1"))[3:]
-        for line in blocks(text, "sh")
+        for line in (find_block(text, "sh", "--token-file") for text in (guide, certificates))
     )
     for command in commands(create_tokens + create_certificates):
         run(command.text, environment)

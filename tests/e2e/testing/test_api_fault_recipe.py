@@ -11,7 +11,7 @@ from tests.support.plugin import Suite
 
 pytestmark = pytest.mark.slow
 
-GUIDE = Page("docs/how-to/api-errors.md").text
+GUIDE = Page("docs/how-to/faults.md").text
 (CONFTEST,) = blocks(GUIDE, "python")
 PLANTED_BUGS = """
 import time, unittest

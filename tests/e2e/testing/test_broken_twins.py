@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.documents import Page, blocks
+from tests.support.documents import Page, find_block
 from tests.support.plugin import Suite
 from tests.support.ports import reserve_port
 from tests.support.servers import CLONE
@@ -46,7 +46,7 @@ def write_kopf_project(suite: Suite) -> None:
 
 
 def write_operator_guide_project(suite: Suite) -> None:
-    [test] = blocks(Page("docs/how-to/operators.md").text, "python")
+    test = find_block(Page("docs/how-to/kubernetes.md").text, "python", "run_locally")
     suite.write(test_operator=test)
     shutil.copytree(EXAMPLES / "operators/blinky", suite.home / "blinky")
     # Another test may be running this operator on its usual port.

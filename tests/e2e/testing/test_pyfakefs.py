@@ -277,7 +277,9 @@ def test_copy_of_a_template_starts_before_pyfakefs(suite: Suite) -> None:
     suite.run(PLUGIN).assert_outcomes(errors=1, passed=1)
 
 
-[REMEDY] = (block for block in blocks(Page("docs/how-to/mocks.md").text, "python") if block.startswith("# conftest.py"))
+[REMEDY] = (
+    block for block in blocks(Page("docs/how-to/testing.md").text, "python") if block.startswith("# conftest.py")
+)
 USE_CLUSTER = """
 import os, unittest, pytest
 from pyfakefs.fake_filesystem_unittest import Patcher, TestCase, patchfs

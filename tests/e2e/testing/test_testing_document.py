@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.testing import AsyncKube32, Kube32
-from tests.support.documents import Page, blocks
+from tests.support.documents import Page, blocks, find_block
 from tests.support.plugin import Suite
 from tests.support.servers import CLONE
 from tests.support.shown_projects import (
@@ -26,6 +26,8 @@ pytestmark = pytest.mark.slow
 
 
 EXAMPLES = CLONE / "examples/testing"
+KUBERNETES_GUIDE = Page("docs/how-to/kubernetes.md").text
+ROLE_CHECK = find_block(KUBERNETES_GUIDE, "python", "SubjectAccessReview")
 
 
 def test_guide_code_blocks_pass(suite: Suite) -> None:
@@ -63,8 +65,7 @@ def test_code_blocks_of_the_reference_and_the_further_guides_pass(suite: Suite, 
 
 
 def test_role_check_finds_a_missing_verb(suite: Suite) -> None:
-    [test] = blocks(Page("docs/how-to/permissions.md").text, "python")
-    suite.write(test_complete=test, test_incomplete=test.replace("verbs: [list]", "verbs: [get]"))
+    suite.write(test_complete=ROLE_CHECK, test_incomplete=ROLE_CHECK.replace("verbs: [list]", "verbs: [get]"))
     result = suite.run()
     result.assert_outcomes(passed=1, failed=1, warnings=0)
     result.stdout.fnmatch_lines(["E *the Role does not allow list pods in default", "FAILED test_incomplete.py*"])
@@ -89,8 +90,7 @@ def test_role_check_authorizes_a_new_object_like_kubernetes(
     suite: Suite, call: str, sufficient: str, insufficient: str
 ) -> None:
     """The outcomes are those of kube-apiserver 1.34."""
-    [recipe] = blocks(Page("docs/how-to/permissions.md").text, "python")
-    test = recipe.replace('list_namespaced_pod("default")', call).replace("[pods]", "[configmaps]")
+    test = ROLE_CHECK.replace('list_namespaced_pod("default")', call).replace("[pods]", "[configmaps]")
     suite.write(
         test_sufficient=test.replace("verbs: [list]", sufficient),
         test_insufficient=test.replace("verbs: [list]", insufficient),
@@ -102,11 +102,10 @@ def test_role_check_authorizes_a_new_object_like_kubernetes(
 
 @pytest.mark.parametrize("group", ["system:authenticated", "system:serviceaccounts", "system:serviceaccounts:default"])
 def test_role_check_honors_a_binding_to_a_group_of_the_account(suite: Suite, group: str) -> None:
-    [recipe] = blocks(Page("docs/how-to/permissions.md").text, "python")
     subject = "kind: ServiceAccount, name: robot, namespace: default"
     suite.write(
-        test_own=recipe.replace(subject, f"kind: Group, name: '{group}'"),
-        test_other=recipe.replace(subject, "kind: Group, name: 'system:serviceaccounts:other'"),
+        test_own=ROLE_CHECK.replace(subject, f"kind: Group, name: '{group}'"),
+        test_other=ROLE_CHECK.replace(subject, "kind: Group, name: 'system:serviceaccounts:other'"),
     )
     result = suite.run()
     result.assert_outcomes(passed=1, failed=1)
@@ -142,8 +141,7 @@ def test_role_check_authorizes_cluster_scoped_requests_like_kubernetes(
     suite: Suite, allowed: str, refused: str
 ) -> None:
     """The outcomes are those of kube-apiserver 1.34."""
-    [recipe] = blocks(Page("docs/how-to/permissions.md").text, "python")
-    test = recipe.replace("resources: [pods], verbs: [list]", "resources: [namespaces], verbs: ['*']")
+    test = ROLE_CHECK.replace("resources: [pods], verbs: [list]", "resources: [namespaces], verbs: ['*']")
     call = 'client.CoreV1Api().list_namespaced_pod("default")'
     suite.write(test_allowed=test.replace(call, allowed), test_refused=test.replace(call, refused))
     result = suite.run()
@@ -162,8 +160,9 @@ EXEC = """kube32.apply({
 
 def test_role_check_demands_create_for_an_exec_over_a_websocket(suite: Suite) -> None:
     """Since 1.35, Kubernetes demands this by its feature gate AuthorizePodWebsocketUpgradeCreatePermission."""
-    [recipe] = blocks(Page("docs/how-to/permissions.md").text, "python")
-    test = recipe.replace('client.CoreV1Api().list_namespaced_pod("default")', EXEC).replace("[pods]", "[pods/exec]")
+    test = ROLE_CHECK.replace('client.CoreV1Api().list_namespaced_pod("default")', EXEC).replace(
+        "[pods]", "[pods/exec]"
+    )
     suite.write(
         test_sufficient=test.replace("verbs: [list]", "verbs: [get, create]"),
         test_insufficient=test.replace("verbs: [list]", "verbs: [get]"),
@@ -288,7 +287,7 @@ def test_example_passes_three_boards_that_start_a_second_apart(suite: Suite) -> 
 
 
 def test_command_of_kind_guide_provides_a_cluster(suite: Suite) -> None:
-    (command,) = blocks(Page("docs/how-to/kind.md").text, "sh")
+    command = find_block(KUBERNETES_GUIDE, "sh", "--kube32-cluster")
     suite.write(
         test_nodes="from kubernetes import client, config\n"
         "api = client.CoreV1Api(config.new_client_from_config())\n"

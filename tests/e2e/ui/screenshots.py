@@ -1,4 +1,4 @@
-"""Regenerate the screenshots in README.md and docs/how-to/ui.md with `python -m tests.e2e.ui.screenshots`."""
+"""Regenerate the screenshots in README.md and docs/how-to/why.md with `python -m tests.e2e.ui.screenshots`."""
 
 from __future__ import annotations
 

@@ -36,7 +36,7 @@ def find_namespace_obstacle() -> str:
     if result.returncode == 0:
         return ""
     error = result.stderr.strip().rpartition("\n")[2] or f"exit code {result.returncode}"
-    return f"this system forbids unprivileged user namespaces ({error}); see docs/how-to/operators.md"
+    return f"this system forbids unprivileged user namespaces ({error}); see docs/how-to/kubernetes.md"
 
 
 def format_missing_view(obstacle: str) -> str:

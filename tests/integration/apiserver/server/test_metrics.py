@@ -251,7 +251,7 @@ async def test_metrics_reference_lists_all_metrics(virtual_cluster: Engine) -> N
         "gauge",
     )
     table = [[f"`{name}`", kind, description] for name, description, kind in sorted([*rows, leader_row])]
-    documents.Page("docs/reference/metrics.md").check_table(["Metric", "Type", "Description"], table)
+    documents.Page("docs/how-to/server.md").check_table(["Metric", "Type", "Description"], table)
 
 
 def test_discovery_of_unknown_groups_does_not_add_series() -> None:
