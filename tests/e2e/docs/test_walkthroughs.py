@@ -77,7 +77,7 @@ def link_default_kubeconfig(home: Path) -> None:
 def test_commands_print_documented_output(path: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     page, indexes, normalize = Page(path), count(), normalize_virtual
     text = page.text.partition("## Run several replicas")[0]  # test_scaling.py runs that section.
-    environment = user_environment(tmp_path, tmp_path / "kubeconfig")
+    environment = user_environment(tmp_path, tmp_path / ".kube/kube32-sim")
     monkeypatch.setenv("PATH", environment["PATH"])  # The server finds local programs there.
     link_default_kubeconfig(tmp_path)
     for folder in ("examples", "manifests"):
