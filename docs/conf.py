@@ -3,7 +3,6 @@
 import os
 import posixpath
 import re
-from pathlib import Path
 
 from kube32_sim.version import VERSION
 
@@ -25,15 +24,15 @@ html_css_files = ["tables.css"]
 
 
 def append_toctrees(app, name, source):
-    """Build the sidebar from the links in contents.md, because a repository browser would show a toctree as code."""
+    """Build the sidebar from the lists in index.md, because a repository browser would show a toctree as code."""
     if name != "index":
         return
-    contents = Path(app.srcdir, "contents.md")
-    app.env.note_dependency(contents)
-    source[0] += format_toctree("contents", *([f"Source code <{REPOSITORY_URL}>"] if REPOSITORY_URL else []))
-    for section in contents.read_text(encoding="utf-8").split("\n## ")[1:]:
+    for section in source[0].split("\n## ")[1:]:
         caption = section.partition("\n")[0]
-        source[0] += format_toctree(f":caption: {caption}", "", *re.findall(r"\]\((\S+)\.md\)", section))
+        if pages := re.findall(r"^- .*\]\((\S+)\.md\)$", section, re.M):
+            source[0] += format_toctree(f":caption: {caption}", "", *pages)
+    if REPOSITORY_URL:
+        source[0] += format_toctree(f"Source code <{REPOSITORY_URL}>")
 
 
 def format_toctree(*lines):
