@@ -72,7 +72,8 @@ def open_for_writing(path: Path) -> BinaryIO:
 
 def read_chunks_with_timeout(path: str) -> Iterator[bytes]:
     """Yield the content of a file or pipe. Raise OSError on failure or if no data arrives for `TIMEOUT_SECONDS`."""
-    assert sys.platform != "win32"
+    if sys.platform == "win32":
+        raise NotImplementedError("Windows cannot poll a file")
     fd = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_NOCTTY)
     try:
         poller = select.poll()

@@ -75,7 +75,7 @@ class OwnEventWriter:
 
 def _keeps_ownership(event: JsonObject, manager: str, fields: JsonObject) -> bool:
     """Return whether setting `fields` changes an Event, and nothing in its managedFields but the time."""
-    entries = get_managed_fields(event) or ()
+    entries = get_managed_fields(event) or []
     if len(entries) != 1 or (entries[0]["manager"], entries[0]["apiVersion"]) != (manager, "v1"):
         return False
     owned = entries[0]["fieldsV1"]
