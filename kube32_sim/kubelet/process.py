@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, suppress
@@ -12,19 +13,19 @@ from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.meta import get_labels
+from kube32_sim.apimachinery.meta import get_annotations, get_labels
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apimachinery.util.tasks import cancel_and_wait, yield_to_loop
 from kube32_sim.apimachinery.util.throttle import WriteThrottle
-from kube32_sim.apis.sim import FIRMWARE_LABEL
+from kube32_sim.apis.sim import FIRMWARE_LABEL, PREVIEW_OPTIONS_ANNOTATION
 from kube32_sim.client import CLOCKS, CONTAINER_BEHAVIORS, Client, UnreachableError
 from kube32_sim.client.failover import FailoverClient
 from kube32_sim.client.http import ForeignServerError, HttpClient
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.kubelet.kubelet import Kubelet, StartMode
 from kube32_sim.kubelet.node_types import NodeType, get_builtin_node_types
-from kube32_sim.kubelet.retry import list_and_watch
+from kube32_sim.kubelet.retry import INITIAL_RETRY_DELAY, list_and_watch
 from kube32_sim.kubelet.runtime.behaviors import BehaviorSet
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.options import (
@@ -174,10 +175,13 @@ async def run_kubelets(
         on_foreign_server=refusals.put_nowait,
     )
     async with _connect(create_client, servers, clock, heartbeat_config) as client:
-        kubelets = KubeletGroup(lambda _: client, clock, IdGenerator(), heartbeat_config, rules, runtime)
         urls = ", ".join(access.server for access in servers)
         log.info("starting %s nodes for the API server at %s: %s", type_name, urls, _format_name_range(names))
-        await _warn_about_server(client, rules.firmware)
+        if server_clock := await _wait_for_server(client, clock):
+            _warn_about_server(server_clock, rules.firmware)
+            options = json.loads(get_annotations(server_clock).get(PREVIEW_OPTIONS_ANNOTATION, "{}"))
+            rules = rules._replace(writes_sparse_status=options.get("strict", False))
+        kubelets = KubeletGroup(lambda _: client, clock, IdGenerator(), heartbeat_config, rules, runtime)
         await _read_behaviors(client, runtime.behaviors)
         watch = clock.spawn(_watch_behaviors(client, clock, runtime.behaviors), "ContainerBehaviors")
         node_type = (node_types or get_builtin_node_types())[type_name]
@@ -202,7 +206,7 @@ async def _read_behaviors(client: Client, behaviors: BehaviorSet) -> None:
     try:
         behaviors.replace_all((await client.list(CONTAINER_BEHAVIORS)).items)
     except UnreachableError:
-        # The server is not up yet. `_watch_behaviors` reads the objects once it is.
+        # `_watch_behaviors` reads the objects once the server is back.
         return
     except ApiError as error:
         if error.code == 403:
@@ -239,12 +243,19 @@ def _connect(
     return FailoverClient([create_client(access, timeout=timeout) for access in servers], clock)
 
 
-async def _warn_about_server(client: Client, firmware: Firmware) -> None:
+async def _wait_for_server(client: Client, clock: Clock) -> JsonObject | None:
+    """Wait until the server is up, and return its Clock, which has its options. Return None if it shows none."""
+    while True:
+        try:
+            return await client.get(CLOCKS, "", "cluster")
+        except ApiError:
+            return None
+        except UnreachableError:  # The client has logged this.
+            await clock.sleep(INITIAL_RETRY_DELAY)
+
+
+def _warn_about_server(clock: JsonObject, firmware: Firmware) -> None:
     """Log a warning if the server has another firmware or a virtual clock, which these kubelets do not follow."""
-    try:
-        clock = await client.get(CLOCKS, "", "cluster")
-    except (ApiError, UnreachableError):
-        return  # The server is not a simulator or is not up yet.
     expected = get_labels(clock).get(FIRMWARE_LABEL, BASELINE.name)
     if expected != firmware.name:
         log.warning("these nodes run the firmware %s; to match the server, use --firmware %s", firmware.name, expected)

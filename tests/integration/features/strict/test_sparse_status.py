@@ -1,5 +1,6 @@
 """Under --strict, Nodes and pod statuses have only the fields that a real board writes."""
 
+import asyncio
 import json
 from contextlib import contextmanager
 
@@ -7,13 +8,19 @@ import pytest
 from kubernetes import client, config
 
 from kube32_sim import Cluster
+from kube32_sim.apimachinery.util.tasks import cancel_and_wait
 from kube32_sim.client import NODES, PODS
 from kube32_sim.client.http import HttpClient
+from kube32_sim.client.kubeconfig import Access
 from kube32_sim.cluster.engine import Engine
 from kube32_sim.cluster.python_api.handle import get_running_cluster
+from kube32_sim.kubelet.process import run_kubelets
+from kube32_sim.options import HeartbeatConfig
 from tests.support.handles import get_engine
 from tests.support.objects import job, manifest, pod_template, with_kind
+from tests.support.ports import reserve_port
 from tests.support.snapshots import load_objects, save_all
+from tests.support.waiting import eventually
 
 ECHO = "wasm://embedded/echo"
 BOARD = "esp32-node-01"
@@ -156,6 +163,25 @@ async def test_status_of_a_script_is_returned_as_written(extra):
         await script.patch(PODS, "default", "p", {"metadata": {"labels": {"a": "b"}}})
         assert (await script.get(PODS, "default", "p"))["status"] == status
         assert node_status.items() <= (await script.get(NODES, "", "desk"))["status"].items()
+
+
+async def test_kubelet_command_follows_a_strict_server_that_starts_after_it(caplog):
+    caplog.set_level("INFO")
+    port = reserve_port()
+    kubelets = asyncio.create_task(
+        run_kubelets([Access(f"http://127.0.0.1:{port}")], ["desk"], "generic", HeartbeatConfig())
+    )
+    try:
+        await eventually(lambda: "is unreachable" in caplog.text, "the first attempt has failed")
+        async with Cluster(strict=True, nodes=0, port=port) as cluster:
+            await eventually(lambda: "registered: desk" in caplog.text, "the node is registered")
+            await cluster.create(echo_pod())
+            [pod] = await cluster.wait_for("pod/p", "condition=Ready")
+            node = await cluster.get("node/desk")
+    finally:
+        await cancel_and_wait(kubelets)
+    assert set(pod["status"]) == {"phase", "conditions", "containerStatuses", "hostIP", "podIP", "startTime"}
+    assert set(node["status"]["nodeInfo"]) == NODE_INFO
 
 
 @pytest.fixture(params=["restart", "snapshot", "snapshot without strict"])
