@@ -24,12 +24,14 @@ class Destination(NamedTuple):
         addresses: Empty if the name does not resolve.
         problem: Which Service a connection needs and why it fails, or None if it succeeds.
         response: None if it is unknown.
+        is_misaddressed: The problem is that no Service has the name, or that the Service lacks the port.
     """
 
     name: str
     addresses: tuple[str, ...]
     problem: str | None = None
     response: Response | None = None
+    is_misaddressed: bool = False
 
 
 class Network(Protocol):

@@ -9,6 +9,7 @@ from kube32_sim.shell.errors import NotSimulated, quote, unsupported
 from kube32_sim.shell.redaction import redact
 from kube32_sim.shell.system.network import Destination, Response
 from kube32_sim.shell.system.processes import Process
+from kube32_sim.shell.system.streams import PipeWriter
 from kube32_sim.shell.utilities.options import Options, parse_count, parse_options, reject, report_error, require
 
 _DEFAULT_PORTS = {"http": 80, "https": 443}
@@ -58,6 +59,9 @@ def _find(process: Process, host: str, port: int | None = None, path: str | None
     destination = network.find(host, port, path)
     if destination is None:
         raise NotSimulated(f'the program "{process.name}" is simulated only for Services, and not for {quote(host)}')
+    if destination.is_misaddressed and process.kernel.assumptions.suspect:
+        # A variable of the image may have the right name or port. A loop would wait for the wrong one forever.
+        raise process.kernel.assumptions.create_error()
     # The problem names the Service and the port, which a Secret may have supplied.
     words = host.split(".") + ([] if port in (None, *_DEFAULT_PORTS.values()) else [str(port)])
     is_public = destination.problem is None or all(redact(word) == word for word in words)
@@ -109,6 +113,8 @@ async def nc(process: Process, arguments: list[str]) -> int:
     if not destination.addresses:
         await process.report(f"bad address '{host}'")
     elif destination.problem is None and "v" in options:
+        if isinstance(process.streams.get(2), PipeWriter):  # Other versions say "succeeded", which a script may expect.
+            require(process, "reading the output of -v", "busybox")
         await process.write(f"{host} ({destination.addresses[0]}:{port}) open\n", 2)
     return 0 if destination.problem is None else 1
 
@@ -132,7 +138,8 @@ async def nslookup(process: Process, arguments: list[str]) -> int:
 async def wget(process: Process, arguments: list[str]) -> int:
     options, operands = parse_options(process, arguments, _WGET_LETTERS, long_names=_WGET_NAMES)
     url = _parse_url(process, arguments, operands)
-    _, addresses, _, response = _request(process, url)
+    destination = _request(process, url)
+    addresses, response = destination.addresses, destination.response
     if not addresses:
         return await _fail_wget(process, f"bad address '{url.host}'", _GNU_WGET_NETWORK_FAILURE)
     if "q" not in options:

@@ -144,6 +144,10 @@ async def test_curl_retries_with_a_growing_delay(pods):
         ("wget web", "debian"),
         ("curl -w '%{time_total}' web", CURL),
         ("command -v curl", CURL),
+        ("until nslookup web.$(cat /no/namespace).svc.cluster.local; do sleep 2; done", "busybox"),
+        ("until nc -z web ${PORT:-82}; do sleep 2; done", "example.com/tools"),
+        ("until nc -z ${HOST:-db}.default.svc 80; do sleep 2; done", "example.com/tools"),
+        ("until nc -zv web 80 2>&1 | grep -q succeeded; do sleep 2; done", "example.com/tools"),
     ],
 )
 async def test_request_whose_result_is_unknown_is_not_simulated(pods, command, image):
@@ -187,6 +191,20 @@ async def test_headless_service_leads_to_its_ready_pods_on_any_port(pods):
     assert await execute(pods, "wget -qO- web:8080; wget -qO- a.web:8080") == Execution("fine\nfine\n", 0)
     assert (await pods.get_status("a"))["podIP"] in (await execute(pods, "nslookup a.web.default.svc")).output
     assert await execute(pods, "nc -z b.web 8080") == Execution("nc: bad address 'b.web'\n", 1)
+
+
+async def test_pod_has_a_name_under_a_service_with_a_cluster_ip(pods):
+    await add_website(pods)
+    await add_server(pods, "a", hostname="a", subdomain="web")
+    assert await run(pods, "wget -qO- a.web.default.svc:8080") == Execution("fine\n", 0)
+    assert (await execute(pods, "nc -z b.web.default.svc 8080")).code == 1
+
+
+async def test_unknown_variable_does_not_end_the_wait_for_an_endpoint(pods):
+    await add_service(pods)
+    init = script("until nc -z web 80; do sleep ${PAUSE:-2}; done", name="wait", image="example.com/tools")
+    await pods.create(container(), initContainers=[init], wait=60)
+    assert "waits for Service default/web" in await describe_problem(pods)
 
 
 async def test_service_can_publish_pods_that_are_not_ready(pods):

@@ -168,7 +168,8 @@ class ContainerNetwork:
         self._cluster.readers[self] = None
         if service := self._cluster.find_by_address(host):
             return self._connect(host, service, None, port, path)
-        if self._searches is None:
+        # A name has an empty label if a script could not find out its namespace, as in a pod without a token.
+        if self._searches is None or ".." in host:
             return None
         missing = None
         # A name with a final dot is absolute, and so matches nothing once a search domain is appended to it.
@@ -180,11 +181,12 @@ class ContainerNetwork:
             service = self._cluster.find_service(f"{namespace}/{service_name}")
             if service is not None and service.obj["spec"].get("type") == "ExternalName":
                 return None
-            if service is not None and (service.is_headless or not pod_label):
+            if service is not None:
                 destination = self._connect(name, service, pod_label[0] if pod_label else None, port, path)
                 if destination.addresses:
                     return destination
-                missing = missing or destination
+                if service.is_headless:
+                    missing = missing or destination
         return missing or _describe_missing_service(host)
 
     def _connect(
@@ -195,21 +197,24 @@ class ContainerNetwork:
             each for each in self._cluster.list_endpoints(service) if not pod_label or each.has_name(pod_label)
         ]
         ready = [each for each in endpoints if each.is_ready]
-        addresses = tuple(each.address for each in ready) if service.is_headless else _list_cluster_ips(service.obj)
+        is_direct = service.is_headless or pod_label is not None  # CoreDNS names the pods of every Service.
+        addresses = tuple(each.address for each in ready) if is_direct else _list_cluster_ips(service.obj)
 
-        def fail(reason: str) -> Destination:
+        def fail(reason: str, *, is_misaddressed: bool = False) -> Destination:
             subject = f"Service {service.obj['metadata']['namespace']}/{get_name(service.obj)}"
-            return Destination(name, addresses, f"{subject}, which {reason}")
+            return Destination(name, addresses, f"{subject}, which {reason}", is_misaddressed=is_misaddressed)
 
         if port is None and addresses:
             return Destination(name, addresses)
         port_names = {each["port"]: each.get("name") or "" for each in _list_tcp_ports(service.obj["spec"])}
-        if not service.is_headless and port not in port_names:
-            return fail(f"has no port {port} (its TCP ports: {', '.join(map(str, port_names)) or 'none'})")
+        if not is_direct and port not in port_names:
+            listed = ", ".join(map(str, port_names)) or "none"
+            return fail(f"has no port {port} (its TCP ports: {listed})", is_misaddressed=True)
         if not ready:
             return fail(f"has no ready endpoint: {_explain_no_endpoint(service.obj, endpoints, pod_label)}")
         for endpoint in ready:
-            if target_port := port if service.is_headless else endpoint.ports.get(port_names[port]):
+            target_port = port if is_direct else endpoint.ports.get(port_names[port])
+            if target_port:
                 reply = None if path is None else self._cluster.find_reply(endpoint.pod_uid, target_port, path)
                 response = None if reply is None else Response(reply.status, reply.format_head(), reply.body)
                 return Destination(name, addresses, response=response)
@@ -231,7 +236,7 @@ def _describe_missing_service(host: str) -> Destination | None:
     # A real cluster has add-ons in kube-system, such as kube-dns, which the simulator lacks.
     if not name.endswith(_DOMAIN) or name.endswith(f".kube-system{_DOMAIN}"):
         return None
-    return Destination(name, (), f"{name}, which is the name of no Service")
+    return Destination(name, (), f"{name}, which is the name of no Service", is_misaddressed=True)
 
 
 def _explain_no_endpoint(service: JsonObject, unready: Sequence[_Endpoint], pod_label: str | None) -> str:
