@@ -14,7 +14,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from kube32_sim.apimachinery.inputs.text import InputError, decode_text
+from kube32_sim.apimachinery.inputs.text import InputError, decode_chunks
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.types import PublicKeyTypes
@@ -27,7 +27,7 @@ def load_certificates(data: bytes) -> bytes:
     from cryptography import x509
     from cryptography.hazmat.primitives.serialization import Encoding
 
-    pem = decode_text(data).encode()
+    pem = _convert_to_utf8(data)
     if b"CERTIFICATE-----" not in pem:
         raise InputError("no PEM-encoded certificate found")
     # Some public root CAs have the serial number 0, about which cryptography warns.
@@ -39,7 +39,7 @@ def load_private_key(data: bytes) -> bytes:
     """Return only the first private key, in the plain ASCII form that OpenSSL and gRPC accept."""
     from cryptography.hazmat.primitives import serialization
 
-    pem = decode_text(data).encode()
+    pem = _convert_to_utf8(data)
     if b"PRIVATE KEY-----" not in pem:
         raise InputError("no PEM-encoded private key found")
     with _convert_errors("private key"):
@@ -55,7 +55,7 @@ def load_public_keys(data: bytes) -> list[PublicKeyTypes]:
     from cryptography.hazmat.primitives import serialization
 
     keys: list[PublicKeyTypes] = []
-    for block in _BLOCK_START.split(decode_text(data).encode()):
+    for block in _BLOCK_START.split(_convert_to_utf8(data)):
         with _convert_errors("key or certificate"):
             if b"PRIVATE KEY-----" in block:
                 keys.append(serialization.load_pem_private_key(block, None).public_key())
@@ -66,6 +66,11 @@ def load_public_keys(data: bytes) -> list[PublicKeyTypes]:
     if not keys:
         raise InputError("no PEM-encoded key or certificate found")
     return keys
+
+
+def _convert_to_utf8(data: bytes) -> bytes:
+    """The blocks are ASCII, so the encoding of a comment between them does not matter."""
+    return "".join(decode_chunks([data], errors="replace")).encode()
 
 
 @contextmanager

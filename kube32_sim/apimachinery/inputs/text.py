@@ -96,13 +96,13 @@ def decode_stream(stream: Readable) -> str:
     return "".join(decode_chunks(limit_size(read_chunks(stream))))
 
 
-def decode_chunks(chunks: Iterable[bytes]) -> Iterator[str]:
-    """Like `decode_text`, but piece by piece."""
+def decode_chunks(chunks: Iterable[bytes], errors: str = "strict") -> Iterator[str]:
+    """Like `decode_text`, but piece by piece. `errors` is as for `bytes.decode`."""
     import webencodings
 
     line = 1
     try:
-        for text in webencodings.iter_decode(chunks, "utf-8", errors="strict")[0]:
+        for text in webencodings.iter_decode(chunks, "utf-8", errors)[0]:
             if "\0" in text:  # This is valid UTF-8, but only binary files and UTF-16 without a mark have it.
                 raise _build_encoding_error(line, text.partition("\0")[0])
             line += text.count("\n")

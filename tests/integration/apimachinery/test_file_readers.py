@@ -38,6 +38,7 @@ FORMS: dict[str, tuple[tuple[str, ...], Callable[[str], bytes]]] = {
     "no final newline": (ALL, lambda text: text.rstrip().encode()),
     "blank lines": (ALL, lambda text: f"\n\n{text}\n\n".encode()),
     "an accented comment": (COMMENTED, lambda text: f"# Société Générale\n{text}".encode()),
+    "a comment in Windows-1252": (("pem",), lambda text: f"# Société Générale\n{text}".encode("cp1252")),
     "joined files with BOMs": (("yaml",), lambda text: f"{BOM}# one\n{BOM}---\n{BOM}{text}".encode()),
     "joined lines with BOMs": (("csv", "pem"), lambda text: f"{BOM}# one\n{BOM}{text}".encode()),
     "a leading document of comments": (("yaml",), lambda text: f"---\n# Source: empty.yaml\n---\n{text}".encode()),
@@ -64,7 +65,7 @@ def test_ordinary_form_gives_the_result_of_a_clean_file(tmp_path: Path, name: st
     assert reader.read(path) == expected
 
 
-@pytest.mark.parametrize("name", READERS)
+@pytest.mark.parametrize("name", [name for name in READERS if READERS[name].format != "pem"])
 @pytest.mark.parametrize(("start", "line"), [("\n\n# café\n".encode("cp1252"), 3), ("# a\n".encode("utf-16-le"), 1)])
 def test_other_encoding_is_refused_with_its_line(tmp_path: Path, name: str, start: bytes, line: int) -> None:
     path = tmp_path / "input"
