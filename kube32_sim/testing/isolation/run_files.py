@@ -37,13 +37,13 @@ class RunFiles:
         self._visited: set[str] = set()
 
     def iter_test_files(self, arguments: Sequence[str]) -> Iterator[Path]:
-        """Yield the Python files that the arguments name. Without arguments, yield those of `testpaths`."""
+        """Yield the test files that the arguments name. Without arguments, yield those of `testpaths`."""
         paths = [path for each in arguments or self._list_default_arguments() for path in self._resolve(each)]
         ignored = [*(self._options.ignore or ()), *(self._options.ignore_glob or ())]
         for path in paths:
             if isdir(path):
                 yield from self._walk(path, [abspath(self._directory / each) for each in ignored])
-            elif path.endswith(".py") and isfile(path):
+            elif path.endswith((".py", ".rst", ".txt")) and isfile(path):
                 yield Path(path)
 
     def _list_default_arguments(self) -> list[str]:
@@ -81,8 +81,15 @@ class RunFiles:
                 if isdir(entry):
                     if not self._matches(entry, "norecursedirs") and not self._is_skipped_environment(entry.path):
                         yield from self._walk(entry.path, ignored)
-                elif entry.name.endswith(".py") and self._matches(entry, "python_files") and isfile(entry):
+                elif self._is_collected(entry) and isfile(entry):
                     yield Path(entry.path)
+
+    def _is_collected(self, entry: os.DirEntry[str]) -> bool:
+        options = vars(self._options)  # The doctest plugin may be disabled.
+        if entry.name.endswith(".py"):
+            is_imported = bool(options.get("doctestmodules")) and entry.name != "conftest.py"
+            return is_imported or self._matches(entry, "python_files")
+        return any(fnmatch(entry.name, pattern) for pattern in options.get("doctestglob") or ["test*.txt"])
 
     def _matches(self, entry: os.DirEntry[str], setting: str) -> bool:
         """Match the entry's name, or the end of its path if a pattern has several components."""

@@ -129,7 +129,8 @@ class Source:
         self._fixtures: list[Fixture] | None = None
         self._content = b""
         with suppress(OSError):
-            self._content = path.read_bytes()
+            if path.suffix == ".py":  # A text file of doctests gets its fixtures from a conftest.py.
+                self._content = path.read_bytes()
         # This gives the names that we look for in each encoding, including UTF-16.
         self.text = self._content.replace(b"\0", b"").decode("utf-8-sig", "replace")
 
@@ -274,7 +275,9 @@ class Source:
 
     def _list_requests(self, node: ast.AST) -> list[str]:
         if _calls(node, "usefixtures", "getfixturevalue"):
-            return list_strings(node)
+            constants = (self._definitions.get(each.id, ()) for each in ast.walk(node) if isinstance(each, ast.Name))
+            values = (each for found in constants for each in found if isinstance(each, ast.Assign | ast.AnnAssign))
+            return [name for each in (node, *values) for name in list_strings(each)]
         if not isinstance(node, Function):
             return []
         if not self._project.is_test(node.name) and not self._read_fixture(node):

@@ -65,6 +65,7 @@ def decide(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> Decide
         "class TestIt:\n    def test_it(self, kube32_session): ...",
         "import pytest\n@pytest.mark.usefixtures('tmp_path', 'kube32')\ndef test_it(): ...",
         "import pytest\npytestmark = [pytest.mark.usefixtures('kube32_session')]",
+        "import pytest\nNEEDED = ['kube32']\npytestmark = pytest.mark.usefixtures(*NEEDED)",
         "import pytest as pt\npytestmark = pt.mark.kube32(nodes=1)",
         "from pytest import mark as m\n@m.kube32\nclass TestIt: ...",
         "from pytest import fixture as f\n@f\ndef cluster(kube32): ...",
@@ -222,6 +223,16 @@ def test_run_that_leaves_out_that_file_is_not_isolated(decide: Decide, command: 
 )
 def test_file_that_pytest_does_not_collect_is_no_evidence(decide: Decide, files: Files) -> None:
     assert not decide(files)
+
+
+@pytest.mark.parametrize(
+    ("name", "command"),
+    [("test_it.txt", ""), ("guide.rst", "guide.rst"), ("a.md", "--doctest-glob=*.md"), ("app.py", "--doctest-modules")],
+)
+def test_doctests_are_isolated_by_their_conftest(decide: Decide, name: str, command: str) -> None:
+    doctest: Files = {name: "'''\nkube32\n>>> 1\n1\n'''"}
+    assert not decide(doctest | {"conftest.py": FIXTURES}, *command.split())
+    assert decide(doctest | {"conftest.py": AUTOUSE}, *command.split())
 
 
 def test_file_that_is_ignored_only_under_a_condition_is_evidence(decide: Decide) -> None:
