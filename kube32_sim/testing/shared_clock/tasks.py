@@ -55,6 +55,11 @@ class TaskCrashes:
             self._crashed[task] = ""
             setattr(task, _CRASHES, self)
 
+    def note_unhandled(self, error: object) -> None:
+        for task in filter(None, (reference() for reference in self._crashed.keyrefs())):
+            if task._exception is error:
+                self.note_loss(task)
+
     def note_loss(self, task: Future[Any]) -> None:
         if self._lost is None:
             self._lost = _describe_task(task)
@@ -71,7 +76,6 @@ def _describe_task(task: Future[Any]) -> str:
 def watch_tasks(find_crashes: Callable[[], TaskCrashes | None]) -> None:
     """Watch tasks for the rest of the process. `find_crashes` returns the record of the calling thread's program."""
     create_task, handle_exception = BaseEventLoop.create_task, BaseEventLoop.call_exception_handler
-    gather = asyncio.gather
 
     @wraps(create_task)
     def create_and_watch(loop: BaseEventLoop, *args: Any, **named: Any) -> Task[Any]:
@@ -81,22 +85,30 @@ def watch_tasks(find_crashes: Callable[[], TaskCrashes | None]) -> None:
             task.cancel = partial(_cancel_unless_done, ref(task))  # type: ignore[method-assign]
         return task
 
-    @wraps(gather)
-    def gather_and_watch(*awaitables: Any, **named: Any) -> Future[Any]:
-        """Watch the result too, because `gather` retrieves a task's exception even if nothing awaits that result."""
-        future: Future[Any] = gather(*awaitables, **named)
-        if awaitables and (crashes := find_crashes()):
-            future.add_done_callback(crashes.note_end)
-        return future
+    def watch_result(function: Callable[..., Future[Any]]) -> Callable[..., Future[Any]]:
+        """Watch the result of a function that retrieves a task's exception even if nothing awaits that result."""
+
+        @wraps(function)
+        def call_and_watch(*awaitables: Any, **named: Any) -> Future[Any]:
+            future = function(*awaitables, **named)
+            if awaitables and (crashes := find_crashes()):
+                future.add_done_callback(crashes.note_end)
+            return future
+
+        return call_and_watch
 
     @wraps(handle_exception)
     def note_and_handle(loop: BaseEventLoop, context: dict[str, Any]) -> None:
         task = context.get("future")
         if crashes := getattr(task, _CRASHES, None):
             crashes.note_loss(task)
+        elif "transport" in context and (crashes := find_crashes()):
+            # `start_server` retrieves the exception of a connection's task only to log it.
+            crashes.note_unhandled(context.get("exception"))
         handle_exception(loop, context)
 
-    patches.replace(asyncio, "gather", gather_and_watch)
+    patches.replace(asyncio, "gather", watch_result(asyncio.gather))
+    patches.replace(asyncio, "shield", watch_result(asyncio.shield))
     patches.replace(BaseEventLoop, "create_task", create_and_watch)
     patches.replace(BaseEventLoop, "call_exception_handler", note_and_handle)
 

@@ -56,6 +56,19 @@ async def gathered_and_cancelled():
     asyncio.gather(asyncio.sleep(1e6)).cancel()
     await asyncio.sleep(10)
 
+async def shielded_and_dropped():
+    asyncio.shield(crash())
+    await asyncio.sleep(1e6)
+
+async def shielded_and_awaited():
+    await asyncio.gather(asyncio.shield(crash()), return_exceptions=True)
+
+async def in_server():
+    async with await asyncio.start_server(lambda *_: crash(), "127.0.0.1", 0) as server:
+        _, writer = await asyncio.open_connection(*server.sockets[0].getsockname())
+        await asyncio.sleep(10)
+        writer.close()
+
 async def retrieved_late():
     task = asyncio.create_task(crash())
     await asyncio.sleep(10)
@@ -93,7 +106,8 @@ import programs, pytest
 
 @pytest.mark.parametrize("name", [
     "dropped", "kept_until_return", "kept_until_stop", "gathered_and_dropped", "gathered_and_cancelled",
-    "retrieved_late", "retrieved_at_stop", "crashing_at_stop", "exit_in_task",
+    "retrieved_late", "retrieved_at_stop", "crashing_at_stop", "exit_in_task", "shielded_and_dropped",
+    "shielded_and_awaited", "in_server",
 ])
 def test_it(kube32, name):
     kube32.start({program})
@@ -123,8 +137,9 @@ def test_crashed_task_fails_the_test_unless_its_exception_is_retrieved(shared: S
     shared.write(programs=PROGRAMS, test_it=TASKS.format(program=program))
     result = shared.run("--show-capture=no")
     # A program that keeps a task is judged at its stop, which is part of the teardown.
-    result.assert_outcomes(failed=2, errors=2, passed=7)
-    for name in ("dropped", "kept_until_return", "kept_until_stop", "gathered_and_dropped"):
+    result.assert_outcomes(failed=4, errors=2, passed=8)
+    dropped = ("dropped", "gathered_and_dropped", "shielded_and_dropped", "in_server")
+    for name in (*dropped, "kept_until_return", "kept_until_stop"):
         result.stdout.fnmatch_lines(
             [f"_* *test_it?{name}? _*", "one of its tasks crashed*", "LookupError: the task's*"]
         )
