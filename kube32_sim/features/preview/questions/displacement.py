@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Collection, Sequence
-from itertools import islice
 
 from kube32_controllers.upstream.statefulset.identity import REVISION_LABEL
 
@@ -13,17 +11,14 @@ from kube32_sim.apimachinery.meta import get_conditions, get_controller_of, get_
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.preview.accounting.audit import Audit
 from kube32_sim.features.preview.accounting.census import Census, Fate, take_census
-from kube32_sim.features.preview.cluster_copy.change_log import find_workload, without_node
+from kube32_sim.features.preview.cluster_copy.change_log import find_workload
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.questions.apply.containers import check_replacements
 from kube32_sim.features.preview.questions.apply.placements import PlacementReporter, report_reasons
+from kube32_sim.features.preview.questions.replacement_order import list_order_dependent_workloads
 from kube32_sim.features.preview.results import Workload
 from kube32_sim.features.preview.warnings import Kind
-from kube32_sim.kestrel.models import PodSpec
-
-# At most this many workloads are tried in another position, because each order schedules all new pods.
-_MAX_REORDERED = 8
 
 
 class DisplacementCheck:
@@ -45,7 +40,7 @@ class DisplacementCheck:
         log = cluster.experiment.log
         census = take_census(cluster, displaced, nodes)
         uids = dict.fromkeys((*(pod["metadata"]["uid"] for pod in displaced), *log.preemptors))
-        entries = (census.affected[uid] for uid in uids if uid in census.affected)
+        entries = [census.affected[uid] for uid in uids if uid in census.affected]
         stranded = [entry.pod for entry in entries if entry.fate is Fate.LOST]
         victims = (pod for pod in stranded if pod["metadata"]["uid"] in log.preemptors)
         cluster.warnings.add(Kind.VICTIM_STRANDED, map(get_namespaced_name, victims))
@@ -59,13 +54,13 @@ class DisplacementCheck:
                 reported.add(get_namespaced_name(pod))
         self._audit.report(census, reported)
         _note_caveats(cluster, displaced, nodes)
-        racing = _list_order_dependent_workloads(cluster)
+        racing = list_order_dependent_workloads(cluster)
         cluster.warnings.add(Kind.REPLACEMENT_RACE, (workload.display_name for workload in racing))
         await self._watch_replacements(census)
         if stranded:
             report_reasons(cluster, PlacementReporter(cluster, {}).list_placements())
         else:  # The copy has run one order only, in which these pods were lucky.
-            stranded = [pod for pod in displaced if find_workload(cluster.store, pod) in racing]
+            stranded = [entry.pod for entry in entries if find_workload(cluster.store, entry.pod) in racing]
         return list(map(get_namespaced_name, stranded))
 
     async def _watch_replacements(self, census: Census) -> None:
@@ -91,64 +86,3 @@ def _note_caveats(cluster: ClusterCopy, displaced: Sequence[JsonObject], nodes: 
         for condition in get_conditions(owner.get_object()) if owner and owner.group_resource == JOBS else ():
             if condition["type"] in ("FailureTarget", "Failed"):
                 cluster.warnings.add(Kind.JOB_FAILED, key, reason=condition.get("reason"))
-
-
-def _list_order_dependent_workloads(cluster: ClusterCopy) -> list[Workload]:
-    """Return the workloads that get more or fewer nodes if the scheduler sees the new pods in another order."""
-    cache = cluster.scheduler.cache
-    records = [record for record in cluster.experiment.log.created.values() if not record.is_deleted]
-    if not cluster.is_upstream or len({record.workload for record in records}) < 2:
-        return []
-    placed = {record.latest.key: entry for record in records if (entry := cache.get_assigned_pod(record.latest.key))}
-    records = [record for record in records if record.latest.key in placed or record.latest.key in cache.waiting]
-    contested = dict.fromkeys(record.workload for record in records if not _fits_twice(cluster, record.latest.key))
-    if not contested or not placed:
-        return []
-    pods = [
-        (item.workload, cache.model.read_pod(without_node(item.latest.get_object()), None).spec) for item in records
-    ]
-    # Each order tries to reverse one workload's result: it goes first if it lacks room, and otherwise last.
-    without_room = {record.workload for record in records if record.latest.key not in placed}
-    orders = [pods]
-    for workload in islice(contested, _MAX_REORDERED):
-        own = [pod for pod in pods if pod[0] == workload]
-        others = [pod for pod in pods if pod[0] != workload]
-        orders.append(own + others if workload in without_room else others + own)
-    results = []
-    for order in orders:
-        with cache.transaction():
-            for entry in placed.values():
-                cache.forget(entry)
-            results.append(_count_unplaced(cluster, order))
-    return sorted({workload for result in results for workload in (result - results[0]) + (results[0] - result)})
-
-
-def _count_unplaced(cluster: ClusterCopy, pods: Sequence[tuple[Workload, PodSpec]]) -> Counter[Workload]:
-    """Assume pods in the scheduler's cache in turn, and count those that get no node."""
-    cache = cluster.scheduler.cache
-    # A pod with a higher priority wins in any order, because it preempts the others.
-    waiting = sorted(pods, key=lambda pod: -pod[1].priority)
-    while True:
-        unplaced = []
-        for workload, spec in waiting:
-            if best := cluster.scheduler.algorithm.select_node(spec):
-                cache.assume(cache.new_pod(spec), best[1].name)
-            else:
-                unplaced.append((workload, spec))
-        # Retry for as long as that helps, because a pod may have an affinity to a later one.
-        if len(unplaced) == len(waiting):
-            return Counter(workload for workload, _ in unplaced)
-        waiting = unplaced
-
-
-def _fits_twice(cluster: ClusterCopy, key: str) -> bool:
-    """Return whether a pod's node has room for it a second time, so that another order is unlikely to leave it out.
-
-    That is false for a pending pod, and true for one that needs no room because it has ended.
-    """
-    cache = cluster.scheduler.cache
-    entry = cache.get_assigned_pod(key)
-    if entry is None or entry.node is None:
-        return key not in cache.waiting
-    requested = entry.spec.request.amounts[: len(cache.model.resources)]
-    return all(amount <= max(free, 0) for amount, free in zip(requested, entry.node.free, strict=False))

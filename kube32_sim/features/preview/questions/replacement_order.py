@@ -1,0 +1,142 @@
+"""Find the workloads whose displaced pods run or not, depending on the order in which the scheduler sees them.
+
+The copy runs one order. A cluster's order depends on generated names, and on the timers of controllers and kubelets.
+Other orders are tried with the scheduler alone, which is much quicker than a trial.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterator, Sequence
+from itertools import islice
+from typing import NamedTuple
+
+from kube32_sim.apimachinery.group_resources import NODES, PODS
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.ids import IdGenerator
+from kube32_sim.features.preview.cluster_copy.change_log import find_workload, without_node
+from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
+from kube32_sim.features.preview.results import Workload
+from kube32_sim.features.preview.scheduling.boards import find_node_type, is_running
+from kube32_sim.kestrel.models import PodSpec
+from kube32_sim.kubelet.board.admission import BoardLedger
+from kube32_sim.kubelet.state.rejection import Rejection
+
+# At most this many workloads are tried in another position, because each order schedules all new pods.
+_MAX_REORDERED = 8
+# Random orders follow, up to this number, or until they have scheduled this many pods.
+_MAX_SHUFFLES = 32
+_MAX_SHUFFLED_PODS = 500
+
+
+class _Replacement(NamedTuple):
+    key: str
+    workload: Workload
+    obj: JsonObject
+    spec: PodSpec
+
+
+def list_order_dependent_workloads(cluster: ClusterCopy) -> list[Workload]:
+    """Return the workloads that run more or fewer pods if the experiment's pods are scheduled in another order."""
+    store = cluster.store
+    cache = cluster.scheduler.cache
+    log = cluster.experiment.log
+    # kube32 does not replace the pods of a failed node, but binds them again.
+    changed = filter(None, map(store.get_by_uid, {**log.created, **log.decisions}))
+    objects = {stored.key: stored.get_object() for stored in changed if not stored.deleting}
+    workloads = {key: find_workload(store, pod) for key, pod in objects.items()}
+    if len(set(workloads.values())) < 2:
+        return []
+    placed = {key: entry for key in objects if (entry := cache.get_assigned_pod(key))}
+    contested = dict.fromkeys(workloads[key] for key, pod in objects.items() if not _fits_twice(cluster, key, pod))
+    if not contested or not placed:
+        return []
+    pods = [
+        _Replacement(key, workloads[key], pod, cache.model.read_pod(without_node(pod), None).spec)
+        for key, pod in objects.items()
+        if key in placed or key in cache.waiting
+    ]
+    without_room = {pod.workload for pod in pods if pod.key not in placed}
+    results = []
+    for order in _iter_orders(pods, contested, without_room):
+        with cache.transaction():
+            for entry in placed.values():
+                cache.forget(entry)
+            results.append(_count_pods_without_room(cluster, order))
+    return sorted({workload for result in results for workload in (result - results[0]) + (results[0] - result)})
+
+
+def _iter_orders(
+    pods: Sequence[_Replacement], contested: Collection[Workload], without_room: Collection[Workload]
+) -> Iterator[Sequence[_Replacement]]:
+    """Yield the order of the copy, and then others."""
+    yield pods
+    # Try to reverse one workload's result: it goes first if it lacks room, and otherwise last.
+    for workload in islice(contested, _MAX_REORDERED):
+        own = [pod for pod in pods if pod.workload == workload]
+        others = [pod for pod in pods if pod.workload != workload]
+        yield own + others if workload in without_room else others + own
+    # Small pods that come first can leave gaps that no large one fits.
+    yield sorted(pods, key=lambda pod: pod.spec.request.amounts)
+    ids = IdGenerator("orders")  # It is seeded, so the same question always gets the same answer.
+    for _ in range(min(_MAX_SHUFFLES, _MAX_SHUFFLED_PODS // len(pods))):
+        yield sorted(pods, key=lambda pod: ids.generate_uid())
+
+
+def _count_pods_without_room(cluster: ClusterCopy, pods: Sequence[_Replacement]) -> Counter[Workload]:
+    """Assume pods in the scheduler's cache in turn, and count those that get no node, or that their board refuses."""
+    cache = cluster.scheduler.cache
+    arrivals: dict[str, list[_Replacement]] = defaultdict(list)
+    # A pod with a higher priority wins in any order, because it preempts the others.
+    waiting = sorted(pods, key=lambda pod: -pod.spec.priority)
+    while True:
+        unplaced = []
+        for pod in waiting:
+            if best := cluster.scheduler.algorithm.select_node(pod.spec):
+                cache.assume(cache.new_pod(pod.spec), best[1].name)
+                arrivals[best[1].name].append(pod)
+            else:
+                unplaced.append(pod)
+        # Retry for as long as that helps, because a pod may have an affinity to a later one.
+        if len(unplaced) == len(waiting):
+            break
+        waiting = unplaced
+    keys = {pod.key for pod in pods}
+    for node, arrived in arrivals.items():
+        if ledger := _build_ledger(cluster, node, without=keys):
+            for pod in arrived:
+                if isinstance(grant := ledger.check(pod.obj), Rejection):
+                    unplaced.append(pod)
+                else:
+                    ledger.add(grant)
+    return Counter(pod.workload for pod in unplaced)
+
+
+def _build_ledger(cluster: ClusterCopy, node: str, *, without: Collection[str] = ()) -> BoardLedger | None:
+    """Return what a board's running pods hold, which can be more than the scheduler counts. Other nodes have none."""
+    stored = cluster.store.get(NODES, node)
+    if stored is None or not cluster.scheduler.cache.is_board(node):
+        return None
+    if (node_type := find_node_type(stored.get_object())) is None:
+        return None
+    ledger = BoardLedger(node_type.with_firmware(cluster.state.firmware), strict=cluster.is_strict)
+    for pod in cluster.store.list_by_field(PODS, "spec.nodeName", node):
+        if pod.key not in without and is_running(pod.get_object()):
+            ledger.add(ledger.restore(pod.get_object()))
+    return ledger
+
+
+def _fits_twice(cluster: ClusterCopy, key: str, pod: JsonObject) -> bool:
+    """Return whether a pod's node has room for it a second time, so that another order is unlikely to leave it out.
+
+    That is false for a pending pod, and true for one that needs no room because it has ended.
+    """
+    cache = cluster.scheduler.cache
+    entry = cache.get_assigned_pod(key)
+    if entry is None or entry.node is None:
+        return key not in cache.waiting
+    ledger = _build_ledger(cluster, entry.node.name)
+    if ledger and isinstance(ledger.check(pod), Rejection):
+        return False
+    requested = entry.spec.request.amounts[: len(cache.model.resources)]
+    return all(amount <= max(free, 0) for amount, free in zip(requested, entry.node.free, strict=False))
