@@ -10,7 +10,12 @@ from kube32_sim.apimachinery.meta import get_controller_of, get_name, get_namesp
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import PODS as POD_RESOURCE
 from kube32_sim.features.preview.cluster_copy.change_log import find_workload
-from kube32_sim.features.preview.cluster_copy.pod_roles import is_driver_pod, is_tied_to_node, is_waiting_for_room
+from kube32_sim.features.preview.cluster_copy.pod_roles import (
+    is_driver_pod,
+    is_refused_by_kubelet,
+    is_tied_to_node,
+    is_waiting_for_room,
+)
 from kube32_sim.features.preview.cluster_copy.running import MAX_JOB_BACKOFF, ClusterCopy
 from kube32_sim.features.preview.cluster_copy.stand_ins import build_twin
 from kube32_sim.features.preview.results import Workload
@@ -20,6 +25,19 @@ from kube32_sim.storage.objects import StoredObject
 def list_waiting_pods(cluster: ClusterCopy) -> list[StoredObject]:
     unstarted = (pod for pod in cluster.store.list(PODS) if pod.get_field_value("status.phase") == "Pending")
     return [pod for pod in unstarted if is_waiting_for_room(pod.get_object())]
+
+
+def list_stuck_pods(cluster: ClusterCopy) -> list[StoredObject]:
+    """Return the pods that wait for room on their boards, or that have failed for lack of it and are not replaced.
+
+    kube32 never replaces a Deployment's failed pod, which therefore keeps the place of a replica.
+    """
+    store = cluster.store
+    pods = () if cluster.is_upstream else store.list(PODS)
+    failed = (pod for pod in pods if pod.get_field_value("status.phase") == "Failed" and not pod.deleting)
+    rejected = (pod for pod in failed if pod.get_object()["status"].get("reason", "").startswith("OutOf"))
+    replicas = (pod for pod in rejected if find_workload(store, pod.get_object()).kind == "Deployment")
+    return [*list_waiting_pods(cluster), *replicas]
 
 
 def list_contested_boards(cluster: ClusterCopy) -> set[str]:
@@ -37,8 +55,8 @@ def list_contested_boards(cluster: ClusterCopy) -> set[str]:
 
 
 def needs_moving(pod: JsonObject) -> bool:
-    """Return whether a pod waits on its board, and its replacement could run on another."""
-    return is_waiting_for_room(pod) and not is_tied_to_node(pod) and not is_driver_pod(pod)
+    """Return whether a pod has got no room on its board, and its replacement could run on another."""
+    return is_refused_by_kubelet(pod) and not is_tied_to_node(pod) and not is_driver_pod(pod)
 
 
 async def move_pods(cluster: ClusterCopy, keys: Iterable[str]) -> list[str]:

@@ -85,7 +85,7 @@ def render_nodes_needed(profile: str, result: NodesNeeded) -> tuple[str, JsonObj
         # The user must delete every one of these pods, so the list is not abbreviated.
         lines += [
             "",
-            f"{'Then delete' if total else 'Delete'} these pods, which wait for room on their boards and never move "
+            f"{'Then delete' if total else 'Delete'} these pods, which got no room on their boards and never move "
             "by themselves. Create those without a controller again.",
             *(f"  {escape_unprintable(key)}" for key in result.pods_to_move),
         ]

@@ -31,7 +31,7 @@ from kube32_sim.features.preview.cluster_copy.pod_roles import (
     is_tied_to_node,
 )
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
-from kube32_sim.features.preview.cluster_copy.waiting_pods import list_waiting_pods, needs_moving
+from kube32_sim.features.preview.cluster_copy.waiting_pods import list_stuck_pods, list_waiting_pods, needs_moving
 from kube32_sim.features.preview.questions.apply.containers import check_containers
 from kube32_sim.features.preview.questions.apply.placements import (
     PlacementReporter,
@@ -113,7 +113,7 @@ async def count_needed_nodes(
     depends_on_order = _may_depend_on_order(cluster, result, new_nodes)
     # `list_node_templates` groups nodes by the labels that pending pods select. Call it on `cluster`, because the
     # manifests have not been applied to `fresh`, which therefore lacks their pending pods.
-    waiting = list_waiting_pods(cluster)
+    waiting = list_stuck_pods(cluster)
     kinds = list_node_templates(cluster, waiting) if result.unplaced else ()
     templates = [item for item in (*kinds, *new_nodes.values()) if item.name not in new_nodes]
     plenty = _count_plenty_of_nodes(cluster, len({item.name for item in templates})) if templates else 0
@@ -166,7 +166,7 @@ async def count_nodes_to_survive(
         pods = cluster.store.list(PODS)
         # A node without a zone would seem to be the best buy, only because no failure of a zone takes it.
         templates = [item for item in list_node_templates(cluster, pods) if domain_type == NODE or item.zone]
-        waiting = list_waiting_pods(cluster)
+        waiting = list_stuck_pods(cluster)
         domains = find_failure_domains(cluster.capture_state(), domain_type, cluster.warnings, spared=spared)
         loses_control_plane = any(map(ControlPlaneHosts(cluster).would_stop, domains.values()))
     check_failures = partial(analyze_failures, cluster, domain_type, spared=spared)
@@ -250,7 +250,7 @@ async def _describe(
     # It also lacks the pods of other workloads that were pending before the manifests were applied.
     described = {item.pod.key for item in prediction.placements}
     others = (
-        cluster.store.get_by_uid(pod.uid) for pod in (*pending, *list_waiting_pods(cluster)) if pod.key not in described
+        cluster.store.get_by_uid(pod.uid) for pod in (*pending, *list_stuck_pods(cluster)) if pod.key not in described
     )
     retried = list(map(reporter.describe_existing, filter(None, others)))
     placements = {item.pod.key: item for item in (*denied, *retried, *prediction.placements)}

@@ -121,3 +121,30 @@ def test_bare_pod_does_not_survive_under_kestrel_with_the_controllers_of_kuberne
     answer = ask_about(scenario, "--survive", "node")
     assert not answer.is_yes
     assert answer.status["survival"]["worst"]["stranded"] == ["default/old"]
+
+
+def test_nodes_needed_moves_a_failed_replica_that_kube32_never_replaces():
+    existing = [
+        with_limit(build_workload("Deployment", "web", "90Ki", 2), "110Ki"),
+        build_workload("Deployment", "large", "160Ki"),
+    ]
+    scenario = Scenario({}, [build_node("n0", "cardputer"), build_node("n1", "esp32")], existing, [])
+    assert not check_nodes_needed(scenario).startswith("wrong")
+
+
+@pytest.mark.parametrize("options", [{}, {"profile": "kestrel"}])
+def test_survive_names_the_race_between_the_pods_of_a_failed_board(options):
+    # Each other board has room for 90Ki, or for twice 45Ki. If the small pods go first, they spread over both.
+    existing = [
+        build_workload("Deployment", "large", "90Ki", nodeSelector={"disk": "sd"}),
+        build_workload("Deployment", "small", "45Ki", 2, nodeSelector={"disk": "sd"}),
+    ]
+    nodes = [build_node(name, "esp32") for name in ("n0", "n1", "n2")]
+    nodes[0]["metadata"]["labels"]["disk"] = "sd"
+    for node in nodes[1:]:
+        name = node["metadata"]["name"]
+        existing.append(build_workload("DaemonSet", f"agent-{name}", "100Ki", nodeSelector={HOSTNAME: name}))
+        existing.append({**node, "metadata": {**node["metadata"], "labels": {"disk": "sd"}}})
+    answer = ask_about(Scenario(options, nodes, existing, []), "--survive", "node")
+    assert not answer.is_yes
+    assert "replacements race for the remaining room" in answer.stderr

@@ -75,7 +75,9 @@ def has_all_pods(cluster: Kube32, objects: Sequence[JsonObject]) -> bool:
 def list_surviving_workloads(cluster: Kube32, scenario: Scenario) -> list[JsonObject]:
     """Return the existing workloads, without the bare pods that were lost before the question was asked."""
     ready, unready = count_pods(cluster)
-    return [obj for obj in scenario.existing if obj["metadata"]["name"] in ready + unready]
+    return [
+        obj for obj in scenario.existing if obj["kind"] == "Deployment" or obj["metadata"]["name"] in ready + unready
+    ]
 
 
 def check_apply(scenario: Scenario) -> Verdict:
@@ -315,7 +317,9 @@ def remedy_holds(
         move_pods(cluster, scenario, [change["move"] for change in changes if "move" in change])
         apply(cluster, scenario.manifests)
         now_ready, now_unready = count_pods(cluster)
-    is_helped = now_ready[name] > ready[name] and now_unready[name] <= changes[0].get("stillPending", 0)
+    # Without the changes, the workload may have won a race for the room, and then has no pod left to gain.
+    has_gained = now_ready[name] > ready[name] or now_ready[name] >= count_replicas([workload])[name] > 0
+    is_helped = has_gained and now_unready[name] <= changes[0].get("stillPending", 0)
     harmed = {*(ready - now_ready), *(now_unready - unready)}
     # A pod that ran before must not be lost to a preemption, even if the file alone would have that effect too.
     lost = set(before - now_ready) if changes[0]["kind"] == "board" else set()
