@@ -7,7 +7,7 @@ remains in the cluster throughout. DaemonSet pods and static pods are lost with 
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterable, Sequence
 from dataclasses import dataclass
 
 from kube32_sim.apimachinery.group_resources import BUDGETS, PODS
@@ -20,6 +20,7 @@ from kube32_sim.features.preview.accounting.new_pods import is_attached_to_one_n
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_mirror_pod, is_tied_to_node, list_budgets
 from kube32_sim.features.preview.cluster_copy.running import RETRY_PERIOD, ClusterCopy
 from kube32_sim.features.preview.questions.displacement import DisplacementCheck
+from kube32_sim.features.preview.questions.equal_nodes import fingerprint_nodes
 from kube32_sim.features.preview.results import PreviewError
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Kind, Warnings
@@ -125,6 +126,8 @@ async def analyze_failures(
     check = DisplacementCheck(cluster)
     control_plane = ControlPlaneHosts(cluster)
     static_pods = _group_static_pods(cluster.state)
+    fingerprints = fingerprint_nodes(cluster) if domain_type == NODE else {}
+    harmless: set[Hashable] = set()  # the fingerprints of the nodes whose failure left nothing to report
     failures: list[DomainFailure] = []
     for domain, nodes in domains.items():
         pods = list_movable_pods(cluster, nodes)
@@ -136,12 +139,17 @@ async def analyze_failures(
                 cluster.warnings.add(Kind.CONTROL_PLANE_NODES_LOST, domain)
             hosts = tuple(sorted(control_plane.names.intersection(nodes)))
             failures.append(DomainFailure(domain, nodes, len(pods), stranded=keys, control_plane=hosts))
+        elif fingerprints.get(domain) in harmless:
+            failures.append(DomainFailure(domain, nodes, len(pods), stranded=()))
         else:
+            warnings = list(cluster.warnings)
             stranded = await _fail_nodes(cluster, check, nodes, pods)
             lost = (group[0] for group in static_pods if all(pod["spec"]["nodeName"] in nodes for pod in group))
             cluster.warnings.add(Kind.STATIC_POD_LOST, map(get_namespaced_name, lost))
             preempted = tuple(sorted(set(stranded).difference(keys)))
             failures.append(DomainFailure(domain, nodes, len(pods), stranded=tuple(stranded), preempted=preempted))
+            if domain in fingerprints and not stranded and list(cluster.warnings) == warnings:
+                harmless.add(fingerprints[domain])
         _note_broken_budgets(cluster, pods, domain)
         progress(len(nodes))
     return FailureAnalysis(domain_type, tuple(failures), find_worst_failure(failures), is_workers_only=bool(spared))
