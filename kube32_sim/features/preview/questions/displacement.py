@@ -16,7 +16,7 @@ from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.questions.apply.containers import check_replacements
 from kube32_sim.features.preview.questions.apply.placements import PlacementReporter, report_reasons
-from kube32_sim.features.preview.questions.replacement_order import list_order_dependent_workloads
+from kube32_sim.features.preview.questions.pod_order import list_order_dependent_workloads
 from kube32_sim.features.preview.results import Workload
 from kube32_sim.features.preview.warnings import Kind
 

@@ -6,6 +6,7 @@ from tests.integration.features.preview.acting.questions import (
     QUESTIONS,
     Answer,
     ask,
+    check_apply,
     check_nodes_needed,
     check_random_question,
 )
@@ -91,6 +92,16 @@ def test_explain_does_not_advise_a_node_that_earlier_workloads_of_the_file_may_f
     scenario = Scenario(KUBERNETES, [MACHINE], [build_workload("Pod", "old", "10Gi")], manifests)
     changes = ask_about(scenario, "--explain", "new").status["changes"]
     assert "add one linux node like n0" not in [change["text"] for change in changes]
+
+
+def test_preview_names_the_race_between_a_pod_and_an_earlier_deployment():
+    web = build_workload("Deployment", "web", "4Gi")
+    pinned = build_workload("Pod", "pinned", "13Gi", nodeSelector={HOSTNAME: "n0"})
+    nodes = [MACHINE, build_node("n1", "linux")]
+    answer = ask_about(Scenario(KUBERNETES, nodes, [], [web, pinned]))
+    assert not answer.is_yes
+    assert "the pods of Pod/pinned race for room" in answer.stderr
+    assert check_apply(Scenario(KUBERNETES, nodes, [], [pinned, web])) == "yes"
 
 
 def test_nodes_needed_names_the_race_between_pending_pods_and_a_daemon_set():

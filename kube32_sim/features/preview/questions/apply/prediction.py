@@ -34,6 +34,7 @@ from kube32_sim.features.preview.questions.apply.warnings import (
     check_unready_pods,
     find_rollout_hold,
 )
+from kube32_sim.features.preview.questions.pod_order import list_order_dependent_workloads
 from kube32_sim.features.preview.results import Placement, Prediction, PreviewError, Workload, WorkloadOutcome
 from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS
 from kube32_sim.features.preview.warnings import Kind
@@ -202,6 +203,8 @@ class Application:
         failures += _check_quota_delays(cluster, outcomes)
         if cluster.is_upstream and not any(outcome.stuck for outcome in outcomes):
             failures += _iter_rollout_races(cluster)
+        if all(placement.would_run for placement in placements) and races_with_controllers(cluster, self._manifests):
+            failures += _iter_races_for_room(cluster, list(workloads))
         if scripts:
             failures += await check_containers(cluster, _list_started_pods(cluster, placements))
             await self._bystanders.report()
@@ -407,6 +410,15 @@ def _iter_rollout_races(cluster: ClusterCopy) -> Iterator[str]:
         yield (
             f"the rollout of {workload.display_name} can be stuck, because it also scales up its old pods, which may "
             f"use up the {subject}; change the template and the replicas separately"
+        )
+
+
+def _iter_races_for_room(cluster: ClusterCopy, workloads: Sequence[Workload]) -> Iterator[str]:
+    """Yield a failure for each workload that lacks room if the controllers keep up with kubectl, unlike in the copy."""
+    for workload in list_order_dependent_workloads(cluster, in_turn=workloads):
+        yield (
+            f"the pods of {workload.display_name} race for room with those of earlier workloads, and may get none; "
+            "apply it first"
         )
 
 

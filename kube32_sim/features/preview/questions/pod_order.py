@@ -1,4 +1,4 @@
-"""Find the workloads whose displaced pods run or not, depending on the order in which the scheduler sees them.
+"""Find the workloads whose new or displaced pods run or not, depending on the order in which the scheduler sees them.
 
 The copy runs one order. A cluster's order depends on generated names, and on the timers of controllers and kubelets.
 Other orders are tried with the scheduler alone, which is much quicker than a trial.
@@ -29,15 +29,18 @@ _MAX_SHUFFLES = 32
 _MAX_SHUFFLED_PODS = 500
 
 
-class _Replacement(NamedTuple):
+class _Pod(NamedTuple):
     key: str
     workload: Workload
     obj: JsonObject
     spec: PodSpec
 
 
-def list_order_dependent_workloads(cluster: ClusterCopy) -> list[Workload]:
-    """Return the workloads that run more or fewer pods if the experiment's pods are scheduled in another order."""
+def list_order_dependent_workloads(cluster: ClusterCopy, *, in_turn: Sequence[Workload] = ()) -> list[Workload]:
+    """Return the workloads that run more or fewer pods if the experiment's pods are scheduled in another order.
+
+    With `in_turn`, the only other order is that of these workloads.
+    """
     store = cluster.store
     cache = cluster.scheduler.cache
     log = cluster.experiment.log
@@ -52,13 +55,18 @@ def list_order_dependent_workloads(cluster: ClusterCopy) -> list[Workload]:
     if not contested or not placed:
         return []
     pods = [
-        _Replacement(key, workloads[key], pod, cache.model.read_pod(without_node(pod), None).spec)
+        _Pod(key, workloads[key], pod, cache.model.read_pod(without_node(pod), None).spec)
         for key, pod in objects.items()
         if key in placed or key in cache.waiting
     ]
     without_room = {pod.workload for pod in pods if pod.key not in placed}
+    if in_turn:
+        positions = {workload: index for index, workload in enumerate(in_turn)}
+        others = [sorted(pods, key=lambda pod: positions.get(pod.workload, len(positions)))]
+    else:
+        others = list(_iter_other_orders(pods, contested, without_room))
     results = []
-    for order in _iter_orders(pods, contested, without_room):
+    for order in (pods, *others):
         with cache.transaction():
             for entry in placed.values():
                 cache.forget(entry)
@@ -66,11 +74,9 @@ def list_order_dependent_workloads(cluster: ClusterCopy) -> list[Workload]:
     return sorted({workload for result in results for workload in (result - results[0]) + (results[0] - result)})
 
 
-def _iter_orders(
-    pods: Sequence[_Replacement], contested: Collection[Workload], without_room: Collection[Workload]
-) -> Iterator[Sequence[_Replacement]]:
-    """Yield the order of the copy, and then others."""
-    yield pods
+def _iter_other_orders(
+    pods: Sequence[_Pod], contested: Collection[Workload], without_room: Collection[Workload]
+) -> Iterator[Sequence[_Pod]]:
     # Try to reverse one workload's result: it goes first if it lacks room, and otherwise last.
     for workload in islice(contested, _MAX_REORDERED):
         own = [pod for pod in pods if pod.workload == workload]
@@ -83,10 +89,10 @@ def _iter_orders(
         yield sorted(pods, key=lambda pod: ids.generate_uid())
 
 
-def _count_pods_without_room(cluster: ClusterCopy, pods: Sequence[_Replacement]) -> Counter[Workload]:
+def _count_pods_without_room(cluster: ClusterCopy, pods: Sequence[_Pod]) -> Counter[Workload]:
     """Assume pods in the scheduler's cache in turn, and count those that get no node, or that their board refuses."""
     cache = cluster.scheduler.cache
-    arrivals: dict[str, list[_Replacement]] = defaultdict(list)
+    arrivals: dict[str, list[_Pod]] = defaultdict(list)
     # A pod with a higher priority wins in any order, because it preempts the others.
     waiting = sorted(pods, key=lambda pod: -pod.spec.priority)
     while True:
