@@ -30,13 +30,13 @@ def list_waiting_pods(cluster: ClusterCopy) -> list[StoredObject]:
 def list_stuck_pods(cluster: ClusterCopy) -> list[StoredObject]:
     """Return the pods that wait for room on their boards, or that have failed for lack of it and are not replaced.
 
-    kube32 never replaces a Deployment's failed pod, which therefore keeps the place of a replica.
+    kube32 never replaces the failed pod of a Deployment or a DaemonSet, which therefore keeps the place of a replica.
     """
     store = cluster.store
     pods = () if cluster.is_upstream else store.list(PODS)
     failed = (pod for pod in pods if pod.get_field_value("status.phase") == "Failed" and not pod.deleting)
     rejected = (pod for pod in failed if pod.get_object()["status"].get("reason", "").startswith("OutOf"))
-    replicas = (pod for pod in rejected if find_workload(store, pod.get_object()).kind == "Deployment")
+    replicas = (pod for pod in rejected if find_workload(store, pod.get_object()).kind in ("Deployment", "DaemonSet"))
     return [*list_waiting_pods(cluster), *replicas]
 
 

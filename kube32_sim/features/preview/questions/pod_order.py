@@ -76,7 +76,7 @@ def list_order_dependent_workloads(cluster: ClusterCopy, *, in_turn: Sequence[Wo
 
 def _iter_other_orders(
     pods: Sequence[_Pod], contested: Collection[Workload], without_room: Collection[Workload]
-) -> Iterator[Sequence[_Pod]]:
+) -> Iterator[list[_Pod]]:
     # Try to reverse one workload's result: it goes first if it lacks room, and otherwise last.
     for workload in islice(contested, _MAX_REORDERED):
         own = [pod for pod in pods if pod.workload == workload]

@@ -143,6 +143,14 @@ def test_nodes_needed_moves_a_failed_replica_that_kube32_never_replaces():
     assert not check_nodes_needed(scenario).startswith("wrong")
 
 
+def test_nodes_needed_is_no_while_a_board_has_rejected_its_daemon_pod():
+    agent = with_limit(build_workload("DaemonSet", "agent", "16Ki"), "110Ki")
+    assert (
+        check_nodes_needed(Scenario({}, [build_node("n0", "cardputer"), build_node("n1", "esp32")], [agent], []))
+        == "no"
+    )
+
+
 @pytest.mark.parametrize("options", [{}, {"profile": "kestrel"}])
 def test_survive_names_the_race_between_the_pods_of_a_failed_board(options):
     # Each other board has room for 90Ki, or for twice 45Ki. If the small pods go first, they spread over both.

@@ -70,7 +70,10 @@ def count_pods(cluster: Kube32, *, without_nodes: Sequence[str] = ()) -> tuple[C
     ready: Counter[str] = Counter()
     unready: Counter[str] = Counter()
     for pod in cluster.list("pods"):
-        if pod["spec"].get("nodeName") not in without_nodes and pod["status"]["phase"] not in ("Succeeded", "Failed"):
+        # A DaemonSet's failed pod shows that its node lacks one. For other workloads, the number of replicas does.
+        is_daemon = any(owner["kind"] == "DaemonSet" for owner in pod["metadata"].get("ownerReferences", ()))
+        has_ended = pod["status"]["phase"] in ("Succeeded", "Failed") and not is_daemon
+        if pod["spec"].get("nodeName") not in without_nodes and not has_ended:
             conditions = {item["type"]: item["status"] for item in pod["status"].get("conditions", ())}
             is_ready = conditions.get("Ready") == "True" and "deletionTimestamp" not in pod["metadata"]
             (ready if is_ready else unready)[pod["metadata"]["labels"]["app"]] += 1
