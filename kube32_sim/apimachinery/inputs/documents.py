@@ -21,7 +21,8 @@ from kube32_sim.apimachinery.serializer import field_validation, jsontext, yamlt
 from kube32_sim.apimachinery.serializer.decode import MAX_DEPTH_MSG
 
 _LINE = re.compile(r"\bline (\d+)")
-_DOCUMENT_MARKER = re.compile(rb"\n(?:---(?!\S)|\.\.\.(?!\S).*)")
+_DOCUMENT_MARKER = re.compile(rb"\n(?:---(?!\S)|---#.*|\.\.\.(?!\S).*)")
+_BROKEN_MARKER = re.compile(rb"\n---\S")
 _CONTENT_LINE = re.compile(rb"^(?![#%])[^\S\n]*\S", re.MULTILINE)
 _SPACE = re.compile(rf"[ \t\r\n{BYTE_ORDER_MARK}]*")  # Each of several joined files may have a byte order mark.
 _JSON_OBJECT_START = re.compile(r'\{\s*"')
@@ -131,7 +132,7 @@ def _split_yaml_stream(data: bytes) -> Iterator[tuple[int, bytes]]:
     # added newline lets a marker on the first line match, and makes `marker.start()` the marker's offset in `data`.
     for marker in _DOCUMENT_MARKER.finditer(b"\n" + data):
         yield first_line, data[start : marker.start()]
-        # Drop a "..." line, but keep a "---" line because content may follow the marker.
+        # Drop a "..." or "---#" line, but keep a "---" line because content may follow the marker.
         end = marker.start() if marker[0] == b"\n---" else marker.end()
         first_line += data.count(b"\n", start, end)
         start = end
@@ -150,6 +151,12 @@ def _parse_yaml_stream(text: str, lines_before: int, limit_size: bool) -> Iterat
         if not _CONTENT_LINE.search(part):  # Directives such as `%YAML` cannot be parsed without a document.
             continue
         offset = lines_before + part_offset
+        if broken := _BROKEN_MARKER.search(b"\n" + part):  # YAML would take it for a key, and merge two documents.
+            line = offset + part.count(b"\n", 0, broken.start()) + 1
+            yield Document(
+                None, line, error_message=f"line {line}: invalid document separator; put --- on its own line"
+            )
+            continue
         try:
             value, repeated = yamltext.loads(part, alias_budget, limit_size=limit_size, allow_rest=False)
         except yamltext.YamlError as error:

@@ -17,6 +17,10 @@ def test_final_block_of_a_file_ends_with_a_newline() -> None:
     assert parse("conf: |\n  host=a") == [{"conf": "host=a\n"}]
 
 
+def test_comment_may_touch_a_separator() -> None:
+    assert parse("a: 1\n---# Source: b.yaml\nb: 2") == [{"a": 1}, {"b": 2}]
+
+
 def test_non_specific_tag_makes_a_string() -> None:
     assert parse("a: ! 1") == [{"a": "1"}]
 
@@ -62,6 +66,8 @@ def test_every_object_of_a_json_stream_is_read(text: str) -> None:
         ("a: 1\n---\nb:\n\tc: 1", "line 4: .* spaces instead of tabs"),
         ("a: 1\nb:\u00a02\nc: 3", "line 3: .* no-break space"),
         ("a: 1\nb:\u00a02", "line 3: .* no-break space"),
+        ("a: 1\n---\nb: 2\n---b: 3", "line 4: invalid document separator"),
+        ("----\na: 1", "line 1: invalid document separator"),
         ("{a: 1}\n{b: 2}", "line 2: did not find expected <document start>"),
         ("  a: 1\nb: 2", "line 2: did not find expected <document start>"),
         ("a: 1\n---\nb: 2\nc: *missing", "line 4: unknown anchor"),
