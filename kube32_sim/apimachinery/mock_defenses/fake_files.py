@@ -12,7 +12,7 @@ PYFAKEFS_REFUSAL = (
     "before pyfakefs. In pytest, let the test use kube32_session as its cluster, and also make that the first "
     'argument of an autouse fixture with scope="session" in your top-level conftest.py. If such a fixture already '
     'starts pyfakefs, add it to that one. For a cluster per test, see "Keep a fake file system" in the guide '
-    '"Replace a mocked client".'
+    '"Test with pytest" (docs/how-to/testing.md).'
 )
 
 

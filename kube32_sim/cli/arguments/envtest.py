@@ -14,7 +14,7 @@ def add_parser(commands: Commands) -> None:
         "Prepare a directory for envtest's KUBEBUILDER_ASSETS and print its path",
         usage="[OPTION]...",
         details=[
-            "The directory contains stand-ins for etcd and kube-apiserver, and a script that runs your kubectl. By "
+            "The directory contains substitutes for etcd and kube-apiserver, and a script that runs your kubectl. By "
             "default they simulate a bare API server, without controllers or nodes.",
         ],
         examples={
