@@ -135,7 +135,7 @@ export class Details {
     } catch (error) {
       if (!error.code) throw error; // Any answer of the server replaces the old content.
       if (object === undefined) setText($("details-state"), "");
-      content = [h("p", { class: "error" }, error.message)];
+      content = [h("p", { class: "error" }, error.explain())];
     }
     if (!signal.aborted) this.drawBody(content);
   }

@@ -59,3 +59,9 @@ def test_error_is_in_sight_on_a_phone(browser: Browser, fake: FakeApi) -> None:
     box = browser.run("return document.querySelector('#problems').getBoundingClientRect().toJSON()")
     assert browser.run("return scrollY") > 0
     assert 0 <= box["top"] < box["bottom"] <= 800
+
+
+def test_forbidden_details_say_what_to_do(browser: Browser, fake: FakeApi) -> None:
+    fake.responses["GET", "/api/v1/nodes/a"] = 403, {"message": "not for you"}
+    browser.get(f"{fake.url}/ui/?selected=node/a")
+    wait_for_text(browser, "#details-body", "not for you. Sign in as a user who may")
