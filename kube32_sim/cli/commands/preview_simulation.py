@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
@@ -26,7 +27,7 @@ from kube32_sim.client.manifests import Manifest
 from kube32_sim.cluster.preview import PreviewControlPlane
 from kube32_sim.features.preview.accounting.control_plane_hosts import ControlPlaneHosts
 from kube32_sim.features.preview.cluster_copy.change_log import without_node
-from kube32_sim.features.preview.cluster_copy.opening import open_copy
+from kube32_sim.features.preview.cluster_copy.opening import open_copy, reopen_copy
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_waiting_for_room
 from kube32_sim.features.preview.cluster_copy.running import MAX_PODS, ClusterCopy
 from kube32_sim.features.preview.output import capacity
@@ -34,7 +35,12 @@ from kube32_sim.features.preview.output.explanation import render as render_expl
 from kube32_sim.features.preview.output.placements import render_document
 from kube32_sim.features.preview.output.warnings import Verdict, format_warnings
 from kube32_sim.features.preview.questions.apply.placements import PlacementReporter, report_moved_victims
-from kube32_sim.features.preview.questions.apply.prediction import check_manifests, count_requested_pods, predict
+from kube32_sim.features.preview.questions.apply.prediction import (
+    check_manifests,
+    count_requested_pods,
+    predict,
+    races_with_controllers,
+)
 from kube32_sim.features.preview.questions.board_overhead import apply_board_rules
 from kube32_sim.features.preview.questions.drain import drain_nodes, select_nodes
 from kube32_sim.features.preview.questions.explain.explanation import (
@@ -44,12 +50,16 @@ from kube32_sim.features.preview.questions.explain.explanation import (
 from kube32_sim.features.preview.questions.how_many.analysis import CapacityAnalysis
 from kube32_sim.features.preview.questions.nodes_needed import count_needed_nodes, count_nodes_to_survive
 from kube32_sim.features.preview.questions.survive import analyze_failures
-from kube32_sim.features.preview.results import CandidatePod, Placement, Prediction, PreviewError
+from kube32_sim.features.preview.results import CandidatePod, Placement, Prediction, PreviewError, Workload
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Kind, Warnings
 from kube32_sim.options import ServeOptions, get_firmware
 
 _EXPECTED_TRIALS = 20  # of a search for the number of nodes, for the progress bar
+_APPLY_RACE = (
+    "the workloads of the manifests race for the nodes, and the answer is yes only for some orders of their pods; "
+    "apply them first, and ask again"
+)
 
 
 class Answer(NamedTuple):
@@ -60,6 +70,10 @@ class Answer(NamedTuple):
     verdict: Verdict
     warnings: Warnings
     problems: Sequence[str] = ()
+
+    @property
+    def is_no(self) -> bool:
+        return self.verdict == "no" or bool(self.problems)
 
 
 async def simulate(
@@ -121,6 +135,26 @@ async def _answer(
         placement = _find_placement(parsed.explain, prediction.placements, parsed.namespace)
         report_moved_victims(cluster, (item for item in prediction.placements if item is not placement))
         return await _explain(parsed, cluster, placement, manifests, prediction)
+    answer = await _take_nodes_away(parsed, cluster, prediction)
+    if answer.problems or not races_with_controllers(cluster, manifests):
+        return answer
+    # If the controllers keep up with kubectl, the pods can get other nodes, whose loss then has another outcome.
+    async with reopen_copy(cluster, manifests) as copy:
+        in_turn = await predict(copy, manifests, scripts=False, in_turn=True)
+        if _count_placements(in_turn) == _count_placements(prediction):
+            return answer
+        other = await _take_nodes_away(parsed, copy, in_turn)
+    if other.is_no == answer.is_no:
+        return answer
+    no = answer if answer.is_no else other
+    return no._replace(problems=[*no.problems, _APPLY_RACE])
+
+
+def _count_placements(prediction: Prediction) -> Counter[tuple[Workload, str]]:
+    return Counter((placement.pod.workload, placement.node) for placement in prediction.placements)
+
+
+async def _take_nodes_away(parsed: argparse.Namespace, cluster: ClusterCopy, prediction: Prediction) -> Answer:
     report_moved_victims(cluster, prediction.placements)
     if parsed.drain is not None:
         return await _check_drain(parsed, cluster, prediction)

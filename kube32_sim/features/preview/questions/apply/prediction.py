@@ -98,7 +98,8 @@ async def predict(
     """Apply manifests to the copy, which keeps the result, and describe what happened.
 
     With `details`, each placement has the results of all nodes, or of the best `limit` nodes if that is not 0.
-    With `scripts`, the containers of the new pods are run to see whether they fail, and `BystanderCheck` runs.
+    With `scripts`, the containers of the new pods are run to see whether they fail, `BystanderCheck` runs, and
+    so does the check for a race for room. The trials of a search do without, and try both values of `in_turn` instead.
     See `Audit` for `is_partial`, and `Applier.apply` for `in_turn`.
 
     Raises:
@@ -203,9 +204,9 @@ class Application:
         failures += _check_quota_delays(cluster, outcomes)
         if cluster.is_upstream and not any(outcome.stuck for outcome in outcomes):
             failures += _iter_rollout_races(cluster)
-        if all(placement.would_run for placement in placements) and races_with_controllers(cluster, self._manifests):
-            failures += _iter_races_for_room(cluster, list(workloads))
         if scripts:
+            if all(item.would_run for item in placements) and races_with_controllers(cluster, self._manifests):
+                failures += _iter_races_for_room(cluster, list(workloads))
             failures += await check_containers(cluster, _list_started_pods(cluster, placements))
             await self._bystanders.report()
         return Prediction(
