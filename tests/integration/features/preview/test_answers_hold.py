@@ -90,8 +90,9 @@ def test_explain_does_not_advise_a_node_with_which_a_preempted_pod_is_still_lost
 def test_explain_does_not_advise_a_node_that_earlier_workloads_of_the_file_may_fill():
     manifests = [build_workload("Deployment", "web", "4Gi"), build_workload("Pod", "new", "13Gi")]
     scenario = Scenario(KUBERNETES, [MACHINE], [build_workload("Pod", "old", "10Gi")], manifests)
-    changes = ask_about(scenario, "--explain", "new").status["changes"]
-    assert "add one linux node like n0" not in [change["text"] for change in changes]
+    answer = ask_about(scenario, "--explain", "new")
+    assert "add one linux node like n0" not in [change["text"] for change in answer.status["changes"]]
+    assert "the workloads of the manifests race for their room" in answer.stderr
 
 
 def test_preview_names_the_race_between_a_pod_and_an_earlier_deployment():
@@ -102,6 +103,43 @@ def test_preview_names_the_race_between_a_pod_and_an_earlier_deployment():
     assert not answer.is_yes
     assert "the pods of Pod/pinned race for room" in answer.stderr
     assert check_apply(Scenario(KUBERNETES, nodes, [], [pinned, web])) == "yes"
+
+
+@pytest.mark.parametrize("node", ["n0", "n1"])
+def test_drain_names_the_race_that_decides_where_a_new_bare_pod_runs(node):
+    manifests = [build_workload("Deployment", "web", "4Gi"), build_workload("Pod", "bare", "4Gi")]
+    answer = ask_about(Scenario(KUBERNETES, [MACHINE, build_node("n1", "linux")], [], manifests), "--drain", node)
+    assert not answer.is_yes
+    assert "the workloads of the manifests race for the nodes" in answer.stderr
+
+
+def test_explain_does_not_advise_taking_the_room_that_the_file_frees_for_a_pending_pod():
+    existing = [build_workload("Deployment", "old", "7200Mi", 2), build_workload("Pod", "pending", "4800Mi")]
+    urgent = build_workload("Deployment", "urgent", "1600Mi", priorityClassName="urgent")
+    scenario = Scenario(KUBERNETES, [MACHINE], existing, [build_workload("Pod", "new", "4800Mi"), urgent])
+    assert list_remedies(ask_about(scenario, "--explain", "new")) == ["request", "board"]
+
+
+def test_explain_names_a_victim_that_exists_only_if_the_controllers_keep_up_with_kubectl():
+    manifests = [
+        build_workload("Deployment", "web", "12Gi"),
+        build_workload("Pod", "small", "1Gi"),
+        build_workload("Job", "batch", "9Gi", 2),
+    ]
+    scenario = Scenario(
+        KUBERNETES, [MACHINE, build_node("n1", "linux")], [build_workload("Job", "old", "9Gi")], manifests
+    )
+    changes = ask_about(scenario, "--explain", "batch-1").status["changes"]
+    (priority,) = (change for change in changes if change["kind"] == "priority")
+    assert "default/web-0" in priority["victims"]
+
+
+def test_explain_advises_a_node_for_a_pod_that_a_later_one_of_the_file_preempts():
+    manifests = [
+        build_workload("Pod", "new", "9Gi"),
+        build_workload("Deployment", "urgent", "9Gi", priorityClassName="urgent"),
+    ]
+    assert "board" in list_remedies(ask_about(Scenario(KUBERNETES, [MACHINE], [], manifests), "--explain", "new"))
 
 
 def test_nodes_needed_names_the_race_between_pending_pods_and_a_daemon_set():

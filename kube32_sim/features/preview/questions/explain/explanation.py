@@ -73,7 +73,7 @@ class Explanation:
         changes: Single changes that make the pod fit. Empty if it already fits.
         change_pair: Two changes that work together, if no single change does.
         limits: The headroom of each request, tightest first, if the pod fits.
-        is_created: The pod exists in the copy. Changes are tried only if it does.
+        is_created: The pod exists in the copy, or did until it was preempted. Changes are tried only then.
     """
 
     placement: Placement
@@ -99,16 +99,18 @@ async def explain_placement(
     """
     candidate = replace(placement.pod, obj=placement.final_pod)
     stored = cluster.store.get(PODS, candidate.key)
-    # The pod is absent if admission denied it, or if it belongs to a hook that has been deleted again.
-    if stored is None:
+    is_victim = candidate.obj["metadata"].get("uid") in cluster.experiment.log.preemptors
+    # Any other pod is absent if admission denied it, or if it belongs to a hook that has been deleted again.
+    if stored is None and not (is_victim and manifests):
         return Explanation(placement, cluster.profile.scheduler, is_created=False)
     # The scheduler finds the claims that were generated for a pod through its status.
-    claims = stored.get_object()["status"].get("resourceClaimStatuses")
+    current = stored.get_object() if stored else candidate.obj
+    claims = get_nested(current, "status.resourceClaimStatuses")
     pod = {**candidate.obj, "status": {"resourceClaimStatuses": claims} if claims else {}}
     state = cluster.capture_state()
     state = replace(state, pods=[other for other in state.pods if get_namespaced_name(other) != candidate.key])
     # If the pod runs on a board, add its requests back to the free resources that the board reports.
-    state = release_pods(state, [stored.get_object()])
+    state = release_pods(state, [current] if stored else [])
     scheduler = create_dry_run(
         state, cluster.profile.scheduler, [replace(candidate, obj=pod)], strict=cluster.is_strict
     )
@@ -123,12 +125,12 @@ async def explain_placement(
             cluster, pod, cluster=copy, manifests=manifests, prediction=prediction or Prediction(())
         )
         # A pod of the manifests need not move, because it is created only after the change.
-        board = placement.node if not manifests and needs_moving(stored.get_object()) else None
+        board = placement.node if not manifests and needs_moving(current) else None
         search = _ChangeSearch(cluster, state, scheduler, pod, trials, board=board)
         changes = sorted(await search.find_single_changes(), key=lambda change: change.sort_key)
         pair = () if changes else await search.find_pair()
-    if trials.has_lost_race and not any(change.new_node for change in changes):
-        cluster.warnings.add(Kind.DAEMON_RACE, candidate.key)
+    if trials.lost_race and not any(change.new_node for change in changes):
+        cluster.warnings.add(trials.lost_race, candidate.key)
     return Explanation(placement, cluster.profile.scheduler, changes=tuple(changes), change_pair=pair)
 
 

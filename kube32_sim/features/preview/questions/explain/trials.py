@@ -13,6 +13,7 @@ from kube32_sim.apimachinery.meta import get_namespaced_name, get_revision
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_active
 from kube32_sim.client.manifests import Manifest
+from kube32_sim.features.preview.accounting.census import Fate, take_census
 from kube32_sim.features.preview.cluster_copy.change_log import find_workload, list_workload_pods
 from kube32_sim.features.preview.cluster_copy.new_nodes import ArrivalOrder, has_daemon_race, list_arrival_orders
 from kube32_sim.features.preview.cluster_copy.pod_roles import describe_startup_problem, is_tied_to_node
@@ -23,6 +24,7 @@ from kube32_sim.features.preview.questions.apply.prediction import predict, race
 from kube32_sim.features.preview.questions.explain.actions import InapplicableChangeError, get_owner, make_changes
 from kube32_sim.features.preview.questions.explain.pod_changes import ProposedChange
 from kube32_sim.features.preview.results import Placement, Prediction, Workload
+from kube32_sim.features.preview.warnings import Kind
 
 
 class TrialResult(NamedTuple):
@@ -30,7 +32,7 @@ class TrialResult(NamedTuple):
 
     Attributes:
         node: The node of the pod, or of another replica if the changes rename the pods or do not help them all.
-        victims: `namespace/name` of each pod that is preempted on the way.
+        victims: `namespace/name` of each pod that is preempted on the way, in any of the orders that were tried.
         helped: The number of the workload's pods that run only with the changes.
         still_pending: The number of those that do not run even then.
     """
@@ -52,7 +54,7 @@ class SuggestionTrials:
 
     Attributes:
         missing: The number of the workload's pods that do not run without a change.
-        has_lost_race: A new node would have helped, if its DaemonSet pods were sure to get there first.
+        lost_race: The warning about the race that decides whether a new node helps, if there is one.
     """
 
     def __init__(
@@ -73,7 +75,8 @@ class SuggestionTrials:
         self._problems = _list_other_problems(prediction)
         self._outages = set(explained.experiment.outages)
         self._contested_boards = list_contested_boards(cluster)
-        self.has_lost_race = False
+        self._baselines: dict[bool, Counter[Workload]] = {}
+        self.lost_race: Kind | None = None
 
     def can_delete(self, pod: JsonObject) -> bool:
         """Return whether a pod is another workload's, exists before the manifests do, and frees uncontested room."""
@@ -89,13 +92,54 @@ class SuggestionTrials:
         paces = (False, True) if races_with_controllers(self._cluster, self._manifests) else (False,)
         results: list[TrialResult] = []
         for order, in_turn in product(orders, paces):
-            async with self._cluster.trial():
-                result = await self._rehearse(changes, order, in_turn=in_turn)
-            if result is None:
-                self.has_lost_race |= order is not ArrivalOrder.DAEMONS_FIRST and has_daemon_race(self._cluster)
-                return None
-            results.append(result)
-        return max(results, key=lambda result: result.still_pending)
+            result = await self._try(changes, order, in_turn=in_turn)
+            if result is not None:
+                results.append(result)
+                continue
+            if order is not ArrivalOrder.DAEMONS_FIRST and has_daemon_race(self._cluster):
+                self.lost_race = Kind.DAEMON_RACE
+            elif adds_node and len(paces) > 1 and (in_turn or await self._try(changes, order, in_turn=True)):
+                self.lost_race = self.lost_race or Kind.APPLY_RACE
+            return None
+        victims = dict.fromkeys(victim for result in results for victim in result.victims)
+        return max(results, key=lambda result: result.still_pending)._replace(victims=tuple(victims))
+
+    async def _try(
+        self, changes: Sequence[ProposedChange], order: ArrivalOrder, *, in_turn: bool
+    ) -> TrialResult | None:
+        if in_turn not in self._baselines:
+            self._baselines[in_turn] = await self._measure_baseline(in_turn=in_turn)
+        async with self._cluster.trial():
+            return await self._rehearse(changes, order, in_turn=in_turn)
+
+    async def _measure_baseline(self, *, in_turn: bool) -> Counter[Workload]:
+        """Return the number of running pods of each other workload to which the unchanged manifests give a node."""
+        cluster = self._cluster
+        if not self._manifests:
+            return Counter()
+        async with cluster.trial():
+            await predict(cluster, self._manifests, scripts=False, in_turn=in_turn)
+            placed = take_census(cluster).list_pods(Fate.PLACED)
+            workloads = {find_workload(cluster.store, pod) for pod in placed} - {self._workload}
+            return Counter({workload: self._count_running_pods(workload) for workload in workloads})
+
+    def _count_running_pods(self, workload: Workload) -> int:
+        store = self._cluster.store
+        owner = get_owner(self._cluster, workload)
+        if workload.kind == "Pod":
+            owner = store.get(PODS, f"{workload.namespace}/{workload.name}")
+        pods = list_workload_pods(store, owner) if owner else ()
+        return sum(_runs(pod.get_object()) for pod in pods if not pod.deleting)
+
+    def _takes_room_of_others(self, changes: Sequence[ProposedChange], *, in_turn: bool) -> bool:
+        """Return whether a workload now runs fewer pods than with the manifests alone, and is not named for that."""
+        cluster = self._cluster
+        log = cluster.experiment.log
+        victims = (log.deleted[uid] for uid in log.preemptors if uid in log.deleted)
+        deleted = (change.deleted_pod for change in changes if change.deleted_pod)
+        named = {find_workload(cluster.store, pod) for pod in (*victims, *deleted)}
+        baseline = self._baselines[in_turn]
+        return any(self._count_running_pods(workload) < baseline[workload] for workload in baseline.keys() - named)
 
     async def _rehearse(
         self, changes: Sequence[ProposedChange], order: ArrivalOrder, *, in_turn: bool
@@ -114,6 +158,8 @@ class SuggestionTrials:
             prediction = await predict(cluster, manifests, scripts=False, in_turn=in_turn)
             has_new_problem = not _list_other_problems(prediction) <= self._problems
             if has_new_problem or self._has_done_harm(changes, prediction.placements, allowed=self._failing):
+                return None
+            if self._takes_room_of_others(changes, in_turn=in_turn):
                 return None
             victims += PlacementReporter(cluster, {}).list_victims()
         # A deletion is useless if the pod comes back, or if scaling down removes another pod. A StatefulSet removes its

@@ -16,15 +16,17 @@ parsed = parser.parse_args()
 logging.disable(logging.WARNING)  # The clusters warn about pods that are too large for their boards.
 
 verdicts: dict[str, Counter[str]] = {name: Counter() for name in parsed.question or QUESTIONS}
+by_scheduler: dict[str, Counter[str]] = {scheduler: Counter() for scheduler in SETUPS}
 cases = ((name, scheduler, seed) for seed in count(parsed.first_seed) for name in verdicts for scheduler in SETUPS)
 try:
     for name, scheduler, seed in islice(cases, parsed.count):
         verdict, _ = check_random_question(name, scheduler, seed)
         verdicts[name][verdict] += 1
+        by_scheduler[scheduler][verdict] += 1
         if verdict.startswith("wrong"):
             print(f"{verdict}: {name} {scheduler} {seed}", flush=True)
 finally:  # An interrupted run still reports what it has found.
     total = sum(verdicts.values(), Counter[str]())
-    for name, counts in {**verdicts, "total": total}.items():
+    for name, counts in {**verdicts, **by_scheduler, "total": total}.items():
         print(f"{name}: {dict(sorted(counts.items()))}")
 raise SystemExit(bool(total["wrong yes"]))
