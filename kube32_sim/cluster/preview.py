@@ -59,6 +59,7 @@ class PreviewControlPlane:
         self._spec = spec
         self._options = _derive_options(spec, parent)
         self._profile = resolve_profile(self._options)
+        self._kubelet_rules = self._profile.kubelet._replace(reports_progress=False, firmware=spec.firmware)
         clock = VirtualClock(spec.start_time)
         table = build_builtin_table()
         store = self.store = MemoryStore(table, clock, decode_cache=DecodeCache(MAX_DECODED_OBJECTS))
@@ -130,7 +131,7 @@ class PreviewControlPlane:
             registry.clock,
             registry.ids,
             heartbeat_config=self._options.heartbeat,
-            rules=self._profile.kubelet._replace(reports_progress=False, firmware=self._spec.firmware),
+            rules=self._kubelet_rules,
             runtime=runtime,
         )
 
@@ -158,10 +159,11 @@ class PreviewControlPlane:
         # of free memory would change the board's score halfway through the scheduling of a workload.
         if node_type.reports_free_resources:
             current = stored.copy()
-            heartbeat = select_platform(node_type).node_builder.build_heartbeat_patch(
-                {}, current, self.registry.clock.now()
-            )
-            current["status"]["conditions"] = heartbeat["conditions"]
+            builder = select_platform(node_type, self._kubelet_rules).node_builder
+            heartbeat = builder.build_heartbeat_patch({}, current, self.registry.clock.now())
+            current["status"]["conditions"] = [
+                {name: value for name, value in each.items() if value is not None} for each in heartbeat["conditions"]
+            ]
             await store.update(stored.group_resource, node, lambda old: current)
         await self._kubelets.resume([(node, node_type)])
 

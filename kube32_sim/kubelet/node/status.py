@@ -142,6 +142,8 @@ class NodeStatusManager:
         except (ApiError, KeyError, TypeError, ValueError):
             return None
         self._set_lease(lease)
+        if reported_at and not self.reports_times:  # Only the Lease tells when this kubelet was last heard.
+            return LastHeartbeats(reported=renewed, renewed=renewed)
         return LastHeartbeats(reported=parse_time(reported_at or EPOCH), renewed=renewed)
 
     async def _adopt_node(self, node: JsonObject, free: Amounts, now: float) -> JsonObject:

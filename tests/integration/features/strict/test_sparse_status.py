@@ -19,6 +19,7 @@ from kube32_sim.options import HeartbeatConfig
 from tests.support.handles import get_engine
 from tests.support.objects import job, manifest, pod_template, with_kind
 from tests.support.ports import reserve_port
+from tests.support.programs import CLONE
 from tests.support.snapshots import load_objects, save_all
 from tests.support.waiting import eventually
 
@@ -235,3 +236,15 @@ def test_board_drops_the_fields_that_it_wrote_without_strict(tmp_path):
         assert set(status) == {"phase", "conditions", "containerStatuses", "hostIP", "podIP", "startTime"}
         assert status["containerStatuses"][0]["restartCount"] == 0
         assert set(cluster.get(f"node/{BOARD}")["status"]["nodeInfo"]) == NODE_INFO
+
+
+def test_preview_of_an_overfilled_fleet_binds_as_many_pods_as_the_cluster(run_cli, tmp_path):
+    path = tmp_path / "blinky.yaml"
+    text = (CLONE / "manifests/blinky.yaml").read_text(encoding="utf-8")
+    path.write_text(text.replace("replicas: 3", "replicas: 120"), encoding="utf-8")
+    fleet = CLONE / "examples/fleet/fleet.yaml"
+    with Cluster(strict=True, nodes=fleet, clock="virtual") as cluster:
+        cluster.apply(path)
+        cluster.advance("1m")
+        assert len([pod for pod in cluster.list("pods") if not pod["spec"].get("nodeName")]) == 16
+    assert "16 of 120 pods would not be placed" in run_cli("preview", "--strict", "--nodes", fleet, "-f", path).stderr
