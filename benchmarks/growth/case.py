@@ -3,30 +3,32 @@
 from __future__ import annotations
 
 import hashlib
-import resource
-import subprocess
-import sys
 import time
 from collections.abc import Callable, Iterator
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, redirect_stderr, redirect_stdout
 from dataclasses import dataclass
+from functools import partial
 from http.client import HTTPConnection
-from typing import Unpack
+from tempfile import TemporaryFile
+from typing import Literal, Unpack
 
 import orjson
 
 from kube32_sim import Cluster
+from kube32_sim.cli.main import run as run_command
 from kube32_sim.options import OptionKeywords
 from kube32_sim.testing import Kube32
 
 COMPARED_KINDS = ("nodes", "pods", "deployments", "daemonsets", "jobs", "events")
+Profile = Literal["kube32", "kubernetes"]
+PROFILES: tuple[Profile, ...] = ("kube32", "kubernetes")
 
 
 class Run:
     """One run of a case.
 
     Attributes:
-        seconds: The CPU time of the timed blocks, in this process and in the commands that it ran.
+        seconds: The CPU time of the timed blocks.
         digest: A hash of the objects that the case's cluster ended with.
     """
 
@@ -37,9 +39,9 @@ class Run:
 
     @contextmanager
     def timed(self) -> Iterator[None]:
-        started = _read_cpu_seconds()
+        started = time.process_time()
         yield
-        self.seconds += _read_cpu_seconds() - started
+        self.seconds += time.process_time() - started
 
     @contextmanager
     def cluster(self, **options: Unpack[OptionKeywords]) -> Iterator[Kube32]:
@@ -50,14 +52,13 @@ class Run:
             objects = [kube32.list(kind, namespace=None) for kind in COMPARED_KINDS]
             self.digest = hashlib.sha256(orjson.dumps(objects, option=orjson.OPT_SORT_KEYS)).hexdigest()
 
-    def command(self, *arguments: str, exit_codes: tuple[int, ...] = (0,)) -> str:
-        """Time a kube32-sim command, and return its output."""
-        with self.timed():
-            process = subprocess.run(
-                [sys.executable, "-m", "kube32_sim", *arguments], capture_output=True, text=True, check=False
-            )
-        check(process.returncode in exit_codes, process.stderr)
-        return process.stdout
+    def command(self, *arguments: str, exit_codes: tuple[int, ...] = (0,)) -> None:
+        """Time a kube32-sim command. It runs in this process, because the time to start one would hide growth."""
+        with TemporaryFile("w+") as output, redirect_stdout(output), redirect_stderr(output):
+            with self.timed():
+                exit_code = run_command(arguments)
+            output.seek(0)
+            check(exit_code in exit_codes, output.read())
 
 
 def send(kube32: Kube32, method: str, path: str, body: object = None, **headers: str) -> bytes:
@@ -69,11 +70,6 @@ def send(kube32: Kube32, method: str, path: str, body: object = None, **headers:
         content = response.read()
     check(response.status < 300, f"{method} {path}: {content[:500]!r}")
     return content
-
-
-def _read_cpu_seconds() -> float:
-    children = resource.getrusage(resource.RUSAGE_CHILDREN)
-    return time.process_time() + children.ru_utime + children.ru_stime
 
 
 def check(condition: object, problem: str) -> None:
@@ -100,5 +96,15 @@ def case(name: str, size: int, unit: str) -> Callable[[Callable[[Run], None]], C
     def register(function: Callable[[Run], None]) -> Callable[[Run], None]:
         CASES[name] = Case(size, unit, function)
         return function
+
+    return register
+
+
+def case_in_each_profile(name: str, size: int, unit: str) -> Callable[[Callable[[Profile, Run], None]], None]:
+    """Register a function as one case for each profile."""
+
+    def register(function: Callable[[Profile, Run], None]) -> None:
+        for profile in PROFILES:
+            case(f"{name}-{profile}", size, unit)(partial(function, profile))
 
     return register

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import sys
 
-from benchmarks.growth import placement, waits, workloads  # noqa: F401 - They register their cases.
+from benchmarks.growth import api, commands, controllers, fleets, placement, waits, workloads  # noqa: F401 - They register their cases.
 from benchmarks.growth.case import CASES, Run
 
 

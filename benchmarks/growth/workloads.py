@@ -3,13 +3,9 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import Literal
 
-from benchmarks.growth.case import Run, case, check, send
+from benchmarks.growth.case import PROFILES, Profile, Run, case, check, send
 from benchmarks.growth.objects import LABELS, build_object, build_pod, build_template, build_workload, count_nodes
-
-Profile = Literal["kube32", "kubernetes"]
-PROFILES: tuple[Profile, ...] = ("kube32", "kubernetes")
 
 
 def run_job(profile: Profile, run: Run) -> None:
