@@ -41,11 +41,11 @@ def start_and_delete_apps(profile: Profile, run: Run) -> None:
 def roll_out_behind_a_service(profile: Profile, run: Run) -> None:
     spec = {"replicas": run.size, "minReadySeconds": 1}
     with run.cluster(profile=profile, nodes=f"linux={count_nodes(run.size)}") as kube32:
-        kube32.apply([build_service(), build_workload("Deployment", build_template(), **spec)])
+        kube32.apply([build_service(), build_workload("Deployment", build_template(memory="64Mi"), **spec)])
         kube32.wait_for("deployment/app", "rollout")
         kube32.get("endpoints/app")
         with run.timed():
-            kube32.apply(build_workload("Deployment", build_template(image="app:2"), **spec))
+            kube32.apply(build_workload("Deployment", build_template(image="app:2", memory="64Mi"), **spec))
             kube32.wait_for("deployment/app", "rollout", timeout="24h")
 
 

@@ -111,6 +111,14 @@ class LabelSelector:
         self.text = ",".join(str(requirement) for requirement in self.requirements)
         self.matches = combine_predicates(_build_predicates(self.requirements))
 
+    def list_required_labels(self) -> list[tuple[str, str]]:
+        """Return the labels that all matching objects have, as pairs of a key and a value."""
+        return [
+            (key, values[0])
+            for key, operator, values in self.requirements
+            if operator in ("=", "==", "in") and len(values) == 1
+        ]
+
     def __eq__(self, other: object) -> bool:
         return type(other) is type(self) and self.text == other.text
 

@@ -20,6 +20,7 @@ from kube32_sim.apimachinery.types import GroupResource, JsonObject
 
 if TYPE_CHECKING:
     from kube32_sim.apimachinery.resources import ResourceType
+    from kube32_sim.apimachinery.selectors import LabelSelector
     from kube32_sim.storage.changes import ChangeLog
     from kube32_sim.storage.objects import EncodedObject, Event, Heartbeat, StoredObject
     from kube32_sim.storage.skipped_writes import SkippedWrites
@@ -103,6 +104,9 @@ class Store(Protocol):
 
     def list_unordered(self, group_resource: GroupResource) -> Iterable[StoredObject]:
         """Return all objects of a type in arbitrary order, which is faster than `list`."""
+
+    def select(self, group_resource: GroupResource, namespace: str, selector: LabelSelector) -> Sequence[StoredObject]:
+        """Return those objects of `list` whose labels match."""
 
     def list_by_field(self, group_resource: GroupResource, field: str, value: str) -> Sequence[StoredObject]:
         """Return the objects whose indexed `field` equals `value`, in key order."""

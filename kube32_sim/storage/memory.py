@@ -8,11 +8,11 @@ from __future__ import annotations
 import asyncio
 from bisect import bisect_left, bisect_right
 from collections import deque
-from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, asynccontextmanager, nullcontext
 from functools import partial
 from heapq import merge
-from itertools import takewhile
+from itertools import starmap, takewhile
 from math import inf
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -23,7 +23,9 @@ from kube32_sim.apimachinery.equality import is_json_equal
 from kube32_sim.apimachinery.group_resources import EVENTS
 from kube32_sim.apimachinery.meta import build_field_reader
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
+from kube32_sim.apimachinery.selectors import LabelSelector
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
+from kube32_sim.apimachinery.util.caches import BoundedDict
 from kube32_sim.storage.changes import ChangeLog
 from kube32_sim.storage.compression import COMPRESSION_THRESHOLDS, CompressedObject, Compressor
 from kube32_sim.storage.foreign_revisions import ForeignRevisions
@@ -36,10 +38,13 @@ from kube32_sim.storage.interface import (
     StoreWriteResult,
     Updater,
 )
+from kube32_sim.storage.label_index import LabelIndex
 from kube32_sim.storage.listeners import Listener, ListenerRegistry
 from kube32_sim.storage.objects import DecodeCache, EncodedObject, Event, EventType, Heartbeat, StoredObject
 from kube32_sim.storage.skipped_writes import SkippedWrites
 
+MIN_INDEXED_SIZE = 32  # objects in a namespace; fewer are scanned quickly
+MAX_LABEL_INDEXES = 16  # for each type
 _NULL_ASYNC_CONTEXT: AbstractAsyncContextManager[None] = nullcontext()
 _NULL_CONTEXT: AbstractContextManager[None] = nullcontext()
 
@@ -57,6 +62,7 @@ class Bucket:
         self.indexes: FieldIndexes = {}  # the objects with each (field, value), by key
         self.events: deque[Event] = deque()
         self.changes = ChangeLog()
+        self._label_indexes: dict[str, LabelIndex] = BoundedDict(MAX_LABEL_INDEXES)
         self.oldest_revision = 0
 
     def update_type(self, resource_type: ResourceType) -> None:
@@ -92,6 +98,10 @@ class Bucket:
         del entries[stored.key]
         if not entries:
             del self.indexes[field, stored.get_field_value(field)]
+
+    def find_keys_by_label(self, label: str, value: str) -> Collection[str]:
+        index = self._label_indexes[label] = self._label_indexes.get(label) or LabelIndex(label)
+        return index.find_keys(value, self.objects, self.changes)
 
     def count_after(self, namespace: str, after: str) -> int:
         end = self.objects.bisect_left(f"{namespace}0") if namespace else len(self.objects)
@@ -312,6 +322,17 @@ class MemoryStore:
         if not bucket.objects:
             return []
         return list(map(bucket.objects.__getitem__, bucket.iter_keys(namespace)))
+
+    def select(self, group_resource: GroupResource, namespace: str, selector: LabelSelector) -> Sequence[StoredObject]:
+        bucket = self.get_bucket(group_resource)
+        candidates: Iterable[str] = bucket.iter_keys(namespace)
+        size = self.count_in_namespace(group_resource, namespace)
+        if size >= MIN_INDEXED_SIZE and (labels := selector.list_required_labels()[:MAX_LABEL_INDEXES]):
+            keys = min(starmap(bucket.find_keys_by_label, labels), key=len)
+            if len(keys) < size:  # The index covers all namespaces.
+                prefix = namespace and f"{namespace}/"
+                candidates = sorted(key for key in keys if key.startswith(prefix))
+        return [stored for stored in map(bucket.objects.__getitem__, candidates) if selector.matches(stored.labels)]
 
     def list_by_field(self, group_resource: GroupResource, field: str, value: str) -> Sequence[StoredObject]:
         entries = self.get_bucket(group_resource).indexes.get((field, value), {})

@@ -13,13 +13,14 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 
 from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.group_resources import ENDPOINT_SLICES, ENDPOINTS, NODES, PODS, SERVICES
 from kube32_sim.apimachinery.meta import get_nested
+from kube32_sim.apimachinery.selector_index import SelectorIndex
 from kube32_sim.apimachinery.selectors import compile_map_selector
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.ids import IdGenerator
@@ -42,7 +43,6 @@ COMPUTED_RESOURCES = (ENDPOINTS, ENDPOINT_SLICES)
 
 YIELD_EVERY = 256  # pods decoded between yields to the event loop
 RETRY_INTERVAL = 1.0  # seconds to wait after a store failure
-LabelIndexKey = tuple[str, str, str]  # namespace, label key, label value
 ResolveFunc = Callable[[JsonObject, JsonObject], tuple[PodEndpoint, ...]]  # takes a Service and a pod
 
 
@@ -57,20 +57,18 @@ class ServiceState:
         self.key = stored.key
         self.namespace = stored.namespace
         self.service = stored.get_object()
-        selector: Mapping[str, str] = self.service["spec"]["selector"]
-        self.matches = compile_map_selector(selector).matches
-        self.index_key: LabelIndexKey = (stored.namespace, *min(selector.items()))
+        self.selector = compile_map_selector(self.service["spec"]["selector"])
         self.entries: dict[str, tuple[PodEndpoint, ...]] | None = None
         self.unloaded: list[str] = []
 
     def build_pod_entries(self, pod: StoredObject) -> tuple[PodEndpoint, ...]:
-        return self._resolve(self.service, pod.get_object()) if self.matches(pod.labels) else ()
+        return self._resolve(self.service, pod.get_object()) if self.selector.matches(pod.labels) else ()
 
     def load_entries(self, store: Store) -> bool:
         """Compute the entries of the next batch of pods, and return whether all entries are loaded."""
         if self.entries is None:
             self.entries = {}
-            self.unloaded = [pod.key for pod in store.list(PODS, self.namespace) if self.matches(pod.labels)]
+            self.unloaded = [pod.key for pod in store.select(PODS, self.namespace, self.selector)]
         for key in self.unloaded[-YIELD_EVERY:]:
             if (pod := store.get(PODS, key)) is not None and (entries := self.build_pod_entries(pod)):
                 self.entries[key] = entries
@@ -121,7 +119,7 @@ class ComputedEndpoints:
         self._clock = clock
         self._ids = ids
         self._services: dict[str, ServiceState] = {}
-        self._label_index: dict[LabelIndexKey, dict[str, ServiceState]] = {}
+        self._selectors = SelectorIndex[str]()
         self._slices: dict[str, set[str]] = {}
         self._service_uids: dict[str, str] = {}  # the Service that each Endpoints object was built for
         self._dirty: dict[GroupResource, dict[str, None]] = {ENDPOINTS: {}, ENDPOINT_SLICES: {}}
@@ -159,7 +157,7 @@ class ComputedEndpoints:
         if selects_pods(stored.get_object()):
             service_state = ServiceState(stored, self._resolve)
             self._services[stored.key] = service_state
-            self._label_index.setdefault(service_state.index_key, {})[stored.key] = service_state
+            self._selectors.put(stored.key, stored.namespace, service_state.selector)
             self._mark_dirty(stored.key)
 
     def _on_service_changed(self, event: Event) -> None:
@@ -167,24 +165,17 @@ class ComputedEndpoints:
         prefix = key.rpartition("-")[0]
         if key in self._slices.get(prefix, ()):  # The Service `web-1` takes the name of a slice of `web`.
             self._mark_dirty(prefix, [ENDPOINT_SLICES])
-        previous = self._services.pop(key, None)
-        if previous is not None:
-            bucket = self._label_index[previous.index_key]
-            del bucket[key]
-            if not bucket:
-                del self._label_index[previous.index_key]
+        if self._services.pop(key, None) is not None:
+            self._selectors.discard(key)
             self._mark_dirty(key)
         if event.type != "DELETED":
             self._track_service(event.stored)
 
     def _on_pod_changed(self, event: Event) -> None:
         states = [event.stored] if event.previous is None else [event.stored, event.previous]
-        candidates: dict[str, ServiceState] = {}
-        for state in states:
-            for pair in state.labels.items():
-                candidates.update(self._label_index.get((state.namespace, *pair), ()))
-        for key, service_state in candidates.items():
-            if any(service_state.matches(state.labels) for state in states) and service_state.handle_pod_event(event):
+        keys = (key for state in states for key in self._selectors.match(state.namespace, state.labels))
+        for key in dict.fromkeys(keys):
+            if self._services[key].handle_pod_event(event):
                 self._mark_dirty(key)
 
     def _resolve(self, service: JsonObject, pod: JsonObject) -> tuple[PodEndpoint, ...]:

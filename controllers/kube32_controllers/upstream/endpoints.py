@@ -20,6 +20,7 @@ from kube32_controllers.upstream.topology_hints import (
     with_local_hints,
 )
 from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_name, get_namespaced_name
+from kube32_sim.apimachinery.selector_index import SelectorIndex
 from kube32_sim.apimachinery.selectors import compile_map_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_finished, is_ready, is_terminating
@@ -138,16 +139,16 @@ class EndpointsController(Controller):
         self._writes_endpoints = writes_endpoints
         self._writes_slices = writes_slices
         self._mirrors = mirrors
-        self._selections: dict[str, dict[str, _ServiceEndpointCache]] = {}  # by namespace and name
+        self._selections: dict[str, _ServiceEndpointCache] = {}  # by the Service's key
+        self._selectors = SelectorIndex[str]()
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         namespace = obj["metadata"]["namespace"]
         name = obj["metadata"]["name"]
         if resource == PODS:
-            for service, selection in self._selections.get(namespace, {}).items():
-                if selection.matches(obj):
-                    selection.changed.add(name)
-                    yield f"{namespace}/{service}"
+            for key in self._selectors.match(namespace, get_labels(obj)):
+                self._selections[key].changed.add(name)
+                yield key
         elif resource != ENDPOINT_SLICES:
             yield f"{namespace}/{name}"
         elif get_labels(obj).get(MANAGED_BY) in (MANAGER, MIRRORING_MANAGER):
@@ -165,7 +166,7 @@ class EndpointsController(Controller):
         service = lister.get(SERVICES, namespace, name)
         endpoints = lister.get(ENDPOINTS, namespace, name)
         if service is None:
-            return self._clean_up(namespace, name, endpoints)
+            return self._clean_up(key, endpoints)
         selection = self._get_endpoint_cache(service, lister)
         actions: list[Action] = []
         requeue_at = None
@@ -203,12 +204,10 @@ class EndpointsController(Controller):
             actions = [action for action in actions if not isinstance(action, Create)]
         return ReconcileResult(tuple(actions), requeue_at)
 
-    def _clean_up(self, namespace: str, name: str, endpoints: JsonObject | None) -> ReconcileResult:
+    def _clean_up(self, key: str, endpoints: JsonObject | None) -> ReconcileResult:
         """Forget a Service that does not exist, and delete its Endpoints. The garbage collector deletes the slices."""
-        selections = self._selections.get(namespace, {})
-        existed = selections.pop(name, None) is not None
-        if not selections:
-            self._selections.pop(namespace, None)
+        existed = self._selections.pop(key, None) is not None
+        self._selectors.discard(key)
         if not endpoints or not self._writes_endpoints:
             return ReconcileResult()
         # A user may create Endpoints before their Service. Those must be kept.
@@ -219,15 +218,17 @@ class EndpointsController(Controller):
 
     def _get_endpoint_cache(self, service: JsonObject, lister: Lister) -> _ServiceEndpointCache:
         namespace = service["metadata"]["namespace"]
-        name = service["metadata"]["name"]
-        selections = self._selections.setdefault(namespace, {})
-        if name not in selections or selections[name].service["spec"] != service["spec"]:
-            selection = _ServiceEndpointCache(service)
-            selections[name] = selection
+        key = get_namespaced_name(service)
+        selection = self._selections.get(key)
+        if selection is None or selection.service["spec"] != service["spec"]:
+            selection = self._selections[key] = _ServiceEndpointCache(service)
             if selects_pods(service):
-                pods = lister.select(PODS, namespace, compile_map_selector(service["spec"]["selector"]))
-                selection.changed = {pod.name for pod in pods}
-        return selections[name]
+                selector = compile_map_selector(service["spec"]["selector"])
+                self._selectors.put(key, namespace, selector)
+                selection.changed = {pod.name for pod in lister.select(PODS, namespace, selector)}
+            else:
+                self._selectors.discard(key)
+        return selection
 
 
 def _build_slice_failure_event(service: JsonObject, error: str) -> Emit:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import base64
 import posixpath
 import re
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import islice
 
@@ -207,44 +207,13 @@ def _find_candidates(
     return store.iter_at_revision(resource_type.group_resource, selection.namespace, revision, after)
 
 
-def _find_exact_match_label(selection: Selection) -> tuple[str, str] | None:
-    """Return the key and value of the label selector's first equality requirement, if any."""
-    if not isinstance(selection.labels, selectors.LabelSelector):
+def _select_by_labels(store: Store, resource_type: ResourceType, selection: Selection) -> list[StoredObject] | None:
+    """Return the selected objects in key order, or None if a label index would not help to find them."""
+    labels = selection.labels
+    has_label = isinstance(labels, selectors.LabelSelector) and labels.list_required_labels()
+    if not has_label or selection.name or selection.indexed_match is not None:
         return None
-    for requirement in selection.labels.requirements:
-        if requirement.operator in ("=", "=="):
-            return requirement.key, requirement.values[0]
-    return None
-
-
-def _filter_by_selection(candidates: Iterator[StoredObject], selection: Selection) -> Iterator[StoredObject]:
-    """Filter objects by a selection, running a cheap label comparison first if possible."""
-    label = _find_exact_match_label(selection)
-    if label is not None:
-        candidates = _filter_by_label(candidates, label)
-    return (stored for stored in candidates if selection.matches(stored))
-
-
-def _filter_by_label(candidates: Iterable[StoredObject], label: tuple[str, str]) -> Iterator[StoredObject]:
-    key, value = label
-    return (stored for stored in candidates if stored.labels.get(key) == value)
-
-
-def _scan_by_label(store: Store, resource_type: ResourceType, selection: Selection) -> list[StoredObject] | None:
-    """Return the selected objects in key order by scanning for a label, or None if that shortcut does not apply.
-
-    Scanning unordered and sorting the matches takes half as long as iterating in key order. The shortcut requires an
-    equality in the label selector. It is not used if an index applies or the selected namespace holds less than half of
-    the objects.
-    """
-    label = _find_exact_match_label(selection)
-    if label is None or selection.name or selection.indexed_match is not None:
-        return None
-    in_namespace = store.count_in_namespace(resource_type.group_resource, selection.namespace)
-    if 2 * in_namespace < store.count(resource_type.group_resource):
-        return None
-    candidates = _filter_by_label(store.list_unordered(resource_type.group_resource), label)
-    return sorted((stored for stored in candidates if selection.matches(stored)), key=lambda stored: stored.key)
+    return list(filter(selection.matches, store.select(resource_type.group_resource, selection.namespace, labels)))
 
 
 def list_page(
@@ -274,19 +243,19 @@ def list_page(
             raise _build_invalid_token_error(": its resourceVersion is newer than the current one")
         if list_revision < 0:
             list_revision = store.revision
-    if limit <= 0 and after is None and list_revision >= store.revision:
-        matches = _scan_by_label(store, resource_type, selection)
-        if matches is not None:
-            return Page(matches, list_revision)
     try:
         check_revision(resource_type.group_resource, list_revision)
+        if after is None and list_revision >= store.revision:
+            matches = _select_by_labels(store, resource_type, selection)
+            if matches is not None and not 0 < limit <= len(matches):  # A full page may need a continue token.
+                return Page(matches, list_revision)
         candidates = _find_candidates(store, resource_type, selection, list_revision, after)
     except CompactedError as error:
         if after is None:
             raise errors.resource_expired(LIST_TOO_OLD) from error
         raise errors.resource_expired(CONTINUE_TOO_OLD, encode_continue_token(-1, after)) from error
     filtered = bool(selection.name or selection.labels or selection.fields or selection.indexed_match)
-    matching = _filter_by_selection(candidates, selection) if filtered else candidates
+    matching = filter(selection.matches, candidates) if filtered else candidates
     if limit <= 0:
         return Page(list(matching), list_revision)
     items = list(islice(matching, limit))

@@ -68,10 +68,9 @@ class StoreLister:
     def select(
         self, resource: Resource, namespace: str, selector: LabelSelector = EVERYTHING
     ) -> Sequence[StoredObject]:
-        candidates = self._store.list(resource.group_resource, namespace)
         if selector.matches_all:
-            return candidates
-        return [stored for stored in candidates if selector.matches(stored.labels)]
+            return self._store.list(resource.group_resource, namespace)
+        return self._store.select(resource.group_resource, namespace, selector)
 
     def decode(self, objects: Iterable[StoredObject]) -> Sequence[JsonObject]:
         return [stored.get_object() for stored in objects]
