@@ -55,10 +55,10 @@ def drain_each_node_in_turn(profile: Profile, run: Run) -> None:
         for pod in kube32.list("pods"):
             pods_by_node.setdefault(pod["spec"]["nodeName"], []).append(pod["metadata"]["name"])
         with run.timed():
-            for node, pods in pods_by_node.items():
+            for node, names in pods_by_node.items():
                 kube32.patch(f"node/{node}", {"spec": {"unschedulable": True}})
-                for pod in pods:
-                    send(kube32, "POST", f"{PODS}/{pod}/eviction", build_object("policy/v1", "Eviction", pod))
+                for name in names:
+                    send(kube32, "POST", f"{PODS}/{name}/eviction", build_object("policy/v1", "Eviction", name))
                 kube32.advance("1m")
                 kube32.patch(f"node/{node}", {"spec": {"unschedulable": False}})
 

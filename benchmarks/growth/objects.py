@@ -43,11 +43,13 @@ def build_pods(count: int, template: JsonObject) -> list[JsonObject]:
     return [build_pod(f"app-{number:04}", template) for number in range(count)]
 
 
-def build_apps(count: int, **spec: object) -> list[JsonObject]:
+def build_apps(count: int, replicas: int = 1) -> list[JsonObject]:
     """Build small Deployments, each with a Service."""
     names = [f"app-{number}" for number in range(count)]
     template = build_template(memory="64Mi")
-    return [obj for name in names for obj in (build_service(name), build_named_workload(name, template, **spec))]
+    return [
+        obj for name in names for obj in (build_service(name), build_named_workload(name, template, replicas=replicas))
+    ]
 
 
 def build_workload(kind: str, template: JsonObject, **spec: object) -> JsonObject:

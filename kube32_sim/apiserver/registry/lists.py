@@ -210,10 +210,10 @@ def _find_candidates(
 def _select_by_labels(store: Store, resource_type: ResourceType, selection: Selection) -> list[StoredObject] | None:
     """Return the selected objects in key order, or None if a label index would not help to find them."""
     labels = selection.labels
-    has_label = isinstance(labels, selectors.LabelSelector) and labels.list_required_labels()
-    if not has_label or selection.name or selection.indexed_match is not None:
+    if labels is None or not labels.list_required_labels() or selection.name or selection.indexed_match is not None:
         return None
-    return list(filter(selection.matches, store.select(resource_type.group_resource, selection.namespace, labels)))
+    candidates = store.select(resource_type.group_resource, selection.namespace, labels)
+    return [stored for stored in candidates if selection.matches(stored)]
 
 
 def list_page(
