@@ -84,8 +84,7 @@ def test_reapplying_leaves_everything_unchanged(kubectl: Kubectl) -> None:
 def test_manifest_has_header_comment_with_kubectl_commands(path: Path) -> None:
     text = path.read_text()
     assert text.startswith("# ")
-    assert "# Try:\n" in text
-    assert "kubectl" in text
+    assert "#   kubectl --kubeconfig ~/.kube/kube32-sim " in text
 
 
 @pytest.mark.filterwarnings("ignore:create pods/oversized-pod .*more than any board has")

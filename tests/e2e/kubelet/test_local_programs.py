@@ -17,12 +17,12 @@ from tests.support.waiting import WAIT_TIMEOUT, until
 
 # Like `multiprocessing`, it forks a child that outlives it and inherits the sockets to the supervisors.
 SERVER = """
-import os, signal
+import os, signal, sys
 from kube32_sim import Cluster
 from tests.support.local_programs import FAMILY, IMAGE, build_local_pod
 from tests.support.waiting import until
 
-with Cluster(tls_self_signed=True, clock="virtual") as cluster:
+with Cluster(tls_self_signed=True, clock="virtual", kubeconfig=sys.argv[1]) as cluster:
     cluster.run_locally(image=IMAGE)
     cluster.create(build_local_pod(f"trap '' TERM HUP; {FAMILY}; wait"))
     cluster.wait_for("pod/p", "condition=Ready")
@@ -73,8 +73,8 @@ def test_local_programs_run_where_namespaces_are_forbidden(tmp_path: Path) -> No
 
 
 @pytest.mark.parametrize("with_supervisors", [False, True])
-def test_nothing_survives_a_server_that_gets_sigkill(tmp_path: Path, with_supervisors: bool) -> None:
-    command = [sys.executable, "-W", "ignore", "-c", SERVER]
+def test_nothing_survives_a_server_that_gets_sigkill(tmp_path: Path, tmp_path_factory, with_supervisors: bool) -> None:
+    command = [sys.executable, "-W", "ignore", "-c", SERVER, tmp_path_factory.mktemp("kube") / "config"]
     environment = command_environment(TMPDIR=str(tmp_path))
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, cwd=CLONE, env=environment) as server:
         assert server.stdout is not None

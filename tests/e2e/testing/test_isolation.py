@@ -331,10 +331,9 @@ def saved_environment():
     with mock.patch.dict(os.environ):
         yield
 
-@pytest.mark.parametrize("name", ["kube32"])
-def test_request_at_run_time(request, saved_environment, name):
+def test_request_at_run_time(request, saved_environment):
     reach("nodes")
-    cluster = request.getfixturevalue(name)
+    cluster = request.getfixturevalue(f"kube{32}")  # The source does not tell which fixture this is.
     assert_leads_to(server(), cluster)
 """
 

@@ -169,7 +169,7 @@ def test_empty_dir_is_shared_with_earlier_containers_and_ends_with_the_pod(clust
     pod = build_local_pod(script, container=SCRATCH, initContainers=init, volumes=EMPTY_DIR)
     assert run(cluster, pod) == "a\nb\n"
     cluster.settle()
-    assert [path.name for path in temporary.glob("*/*")] == [MARKER]
+    assert [path.name for path in temporary.glob("*programs*/*")] == [MARKER]
 
 
 def test_script_does_not_guess_what_a_local_program_wrote(cluster: Kube32) -> None:
@@ -440,7 +440,7 @@ def test_anonymous_request_starts_no_process_whatever_rbac_grants(temporary: Pat
         assert send(cluster, "/api/v1/secrets")[0] == 403
         assert send(cluster, "/readyz")[0] == 200
         cluster.settle()
-        assert list(temporary.iterdir()) == []
+        assert list(temporary.iterdir()) == [Path(cluster.kubeconfig).parent]
 
 
 @pytest.mark.parametrize(
@@ -489,7 +489,7 @@ def test_preview_starts_no_process(cluster: Kube32, temporary: Path) -> None:
     cluster.run_locally(image=IMAGE, command=[sys.executable, "-c", "pass"])
     preview = cluster.create(manifest("SchedulingPreview", "x", apiVersion=SIM, spec={"objects": [deployment]}))
     assert "linux-0" in json.dumps(preview["status"])
-    assert list(temporary.iterdir()) == []
+    assert list(temporary.iterdir()) == [Path(cluster.kubeconfig).parent]
 
 
 def test_why_names_the_local_program(cluster: Kube32) -> None:

@@ -12,13 +12,16 @@ from hypothesis import strategies as st
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer import protobuf
+from kube32_sim.apimachinery.strategy import Strategy
 from kube32_sim.apiserver.endpoints.bodies import build_body_type, decode_body, decode_untyped
 from tests.support.properties import scale_examples
 
 CONFIG_MAP = build_body_type("", "v1", "ConfigMap")
 POD = build_body_type("", "v1", "Pod")
 DEPLOYMENT = build_body_type("apps", "v1", "Deployment")
-WIDGET = ResourceType("x.io", "v1", "Widget", "widgets", "widget", namespaced=True, schema="", unstructured=True)
+WIDGET = ResourceType(
+    "x.io", "v1", "Widget", "widgets", "widget", namespaced=True, schema="", unstructured=True, strategy=Strategy()
+)
 UNRECOGNIZED = "the object provided is unrecognized (must be of type ConfigMap): couldn't get version/kind; "
 
 
