@@ -34,6 +34,13 @@ from kube32_sim.storage.objects import StoredObject
 MAX_NODES = 2048
 
 
+class Timing(NamedTuple):
+    """One outcome of the races in a cluster. `in_turn` means that the controllers keep up with kubectl."""
+
+    order: ArrivalOrder = ArrivalOrder.DAEMONS_FIRST
+    in_turn: bool = False
+
+
 class _Gain(NamedTuple):
     """What new nodes achieve, in pods other than their own. A larger value is better.
 
@@ -102,8 +109,8 @@ class NodeSearch:
         self._gains: dict[frozenset[tuple[str, int]], _Gain] = {}
         if not (pods_to_move or manifests or check_failures):
             self._gains[frozenset()] = _Gain()  # A trial without nodes would change nothing.
-        # The order that fails, for each trial whose nodes were enough if the DaemonSet pods came first.
-        self._lost_races: dict[frozenset[tuple[str, int]], ArrivalOrder] = {}
+        # The timing that fails, for each trial whose nodes were enough with another.
+        self._lost_races: dict[frozenset[tuple[str, int]], Timing] = {}
 
     @property
     def has_succeeded(self) -> bool:
@@ -123,8 +130,8 @@ class NodeSearch:
         """Return as few of the nodes as possible, given that they `suffice`."""
         return self._name_nodes(await self._prune(count_types(nodes)))
 
-    def find_losing_order(self, nodes: Mapping[str, NodeTemplate]) -> ArrivalOrder | None:
-        """Return an order in which these nodes failed, if they were enough when their DaemonSet pods came first."""
+    def find_losing_timing(self, nodes: Mapping[str, NodeTemplate]) -> Timing | None:
+        """Return a timing with which these nodes failed, if they were enough with another."""
         return self._lost_races.get(frozenset(count_types(nodes).items()))
 
     async def add(self, nodes: Mapping[str, NodeTemplate], order: ArrivalOrder) -> list[str]:
@@ -207,27 +214,27 @@ class NodeSearch:
     async def _try(self, counts: Counter[str]) -> _Gain:
         key = frozenset(counts.items())
         if key not in self._gains:
-            gains = [await self._rehearse_each_pace(self._name_nodes(counts), order) for order in self._orders]
-            self._gains[key] = min(gains)
-            if gains[0].is_enough and not min(gains).is_enough:
-                self._lost_races[key] = self._orders[gains.index(min(gains))]
+            nodes = self._name_nodes(counts)
+            gains = {}
+            for order in self._orders:
+                gain = gains[Timing(order)] = await self._rehearse(nodes, Timing(order))
+                if gain.is_enough and races_with_controllers(self._cluster, self.manifests):
+                    in_turn = Timing(order, in_turn=True)
+                    gains[in_turn] = await self._rehearse(nodes, in_turn)
+            worst = min(gains, key=gains.__getitem__)
+            self._gains[key] = gains[worst]
+            if not gains[worst].is_enough and any(gain.is_enough for gain in gains.values()):
+                self._lost_races[key] = worst
             self._progress(1)
         return self._gains[key]
 
-    async def _rehearse_each_pace(self, nodes: Mapping[str, NodeTemplate], order: ArrivalOrder) -> _Gain:
-        """Nodes are enough only if they are so whether or not the controllers keep up with kubectl."""
-        gain = await self._rehearse(nodes, order, in_turn=False)
-        if gain.is_enough and races_with_controllers(self._cluster, self.manifests):
-            return await self._rehearse(nodes, order, in_turn=True)
-        return gain
-
-    async def _rehearse(self, nodes: Mapping[str, NodeTemplate], order: ArrivalOrder, *, in_turn: bool) -> _Gain:
+    async def _rehearse(self, nodes: Mapping[str, NodeTemplate], timing: Timing) -> _Gain:
         cluster = self._cluster
         async with cluster.trial():
-            is_complete = not await self.add(nodes, order)
+            is_complete = not await self.add(nodes, timing.order)
             logs = [cluster.experiment.log]
             if self.manifests:
-                prediction = await predict(cluster, self.manifests, scripts=False, in_turn=in_turn)
+                prediction = await predict(cluster, self.manifests, scripts=False, in_turn=timing.in_turn)
                 logs.append(cluster.experiment.log)
                 is_complete &= not prediction.list_problems() and not list_lost_victims(cluster)
             gain = self._measure(logs, is_complete=is_complete)

@@ -17,7 +17,6 @@ from kube32_sim.features.preview.accounting.control_plane_hosts import ControlPl
 from kube32_sim.features.preview.accounting.new_pods import list_persistent_volumes
 from kube32_sim.features.preview.cluster_copy.change_log import PodRecord
 from kube32_sim.features.preview.cluster_copy.new_nodes import (
-    ArrivalOrder,
     NodeTemplate,
     add_nodes,
     has_daemon_race,
@@ -42,6 +41,7 @@ from kube32_sim.features.preview.questions.apply.prediction import Application, 
 from kube32_sim.features.preview.questions.node_search import (
     MAX_NODES,
     NodeSearch,
+    Timing,
     count_types,
     has_movable_pod,
     list_lost_victims,
@@ -196,18 +196,21 @@ def _list_pods_to_move(cluster: ClusterCopy, waiting: Iterable[StoredObject]) ->
 
 
 async def _carry_out(cluster: ClusterCopy, search: NodeSearch, nodes: Mapping[str, NodeTemplate]) -> NodesNeeded:
-    """Add the nodes for good, in the order that makes them fail if there is one, and apply the manifests."""
-    losing_order = search.find_losing_order(nodes)
+    """Add the nodes for good, with the timing that makes them fail if there is one, and apply the manifests."""
+    losing = search.find_losing_timing(nodes)
+    timing = losing or Timing()
     has_race = has_daemon_race(cluster)
     pending = list_pending(cluster)
     cluster.start_experiment()
-    lost = await search.add(nodes, losing_order or ArrivalOrder.DAEMONS_FIRST)
+    lost = await search.add(nodes, timing.order)
     pending += (record.latest for record in cluster.experiment.log.created.values() if not record.is_deleted)
     application = Application(cluster, search.manifests, expects_room=True)
-    await application.run()
+    await application.run(in_turn=timing.in_turn)
     result = await _describe(cluster, application, pending, nodes)
     unplaced = list(dict.fromkeys((*result.unplaced, *lost)))
-    if losing_order and has_race:
+    if timing.in_turn:
+        cluster.warnings.add(Kind.APPLY_RACE, unplaced or "all pods")
+    elif losing and has_race:
         cluster.warnings.add(Kind.DAEMON_RACE, unplaced)
     return replace(result, unplaced=unplaced, must_arrive_together=has_race, pods_to_move=search.pods_to_move)
 

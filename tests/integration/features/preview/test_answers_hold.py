@@ -8,9 +8,11 @@ from tests.integration.features.preview.acting.questions import (
     ask,
     check_apply,
     check_nodes_needed,
+    check_nodes_to_survive,
     check_random_question,
 )
 from tests.integration.features.preview.acting.scenarios import (
+    CONTROL_PLANE,
     HOSTNAME,
     SETUPS,
     Scenario,
@@ -140,6 +142,14 @@ def test_explain_advises_a_node_for_a_pod_that_a_later_one_of_the_file_preempts(
         build_workload("Deployment", "urgent", "9Gi", priorityClassName="urgent"),
     ]
     assert "board" in list_remedies(ask_about(Scenario(KUBERNETES, [MACHINE], [], manifests), "--explain", "new"))
+
+
+def test_nodes_to_survive_is_no_if_only_a_race_keeps_a_bare_pod_off_the_workers():
+    main = build_node("n0", "linux")
+    main["metadata"]["labels"][CONTROL_PLANE] = ""
+    manifests = [build_workload("Deployment", "web", "3Gi"), build_workload("Pod", "bare", "3Gi")]
+    scenario = Scenario(KUBERNETES, [main, build_node("n1", "linux", "b")], [], manifests)
+    assert check_nodes_to_survive(["node", "--workers-only"], scenario) == "race"
 
 
 def test_nodes_needed_names_the_race_between_pending_pods_and_a_daemon_set():
