@@ -318,7 +318,8 @@ def remedy_holds(
         apply(cluster, scenario.manifests)
         now_ready, now_unready = count_pods(cluster)
     # Without the changes, the workload may have won a race for the room, and then has no pod left to gain.
-    has_gained = now_ready[name] > ready[name] or now_ready[name] >= count_replicas([workload])[name] > 0
+    has_all = now_ready[name] >= max(1, ready[name], count_replicas([workload])[name]) and not now_unready[name]
+    has_gained = now_ready[name] > ready[name] or has_all
     is_helped = has_gained and now_unready[name] <= changes[0].get("stillPending", 0)
     harmed = {*(ready - now_ready), *(now_unready - unready)}
     # A pod that ran before must not be lost to a preemption, even if the file alone would have that effect too.
