@@ -2,18 +2,32 @@
 
 from __future__ import annotations
 
+import re
+
+import orjson
 from kube32_controllers.common.util.unbinding import is_daemon_pod
 
 from kube32_sim.apimachinery.group_resources import BUDGETS
+from kube32_sim.apimachinery.leniency import LAST_APPLIED
 from kube32_sim.apimachinery.meta import get_annotations, get_controller_of, get_labels, get_nested
 from kube32_sim.apimachinery.selectors import compile_label_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_finished, is_ready, list_container_statuses
+from kube32_sim.apis.core.pod.token_volume import TOKEN_VOLUME_PREFIX
 from kube32_sim.apis.core.pod.validation.annotations import MIRROR_POD_ANNOTATION
 from kube32_sim.apis.kube32.devices import get_device_name
 from kube32_sim.kubelet.state.rejection import BUS_IN_USE, INSUFFICIENT_MEMORY
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import StoredObject
+
+_TOKEN_VOLUME_NAME = re.compile(rf"{TOKEN_VOLUME_PREFIX}\w+".encode())
+
+
+def fingerprint_pod(pod: JsonObject) -> bytes:
+    """Return JSON-like text that is equal for pods that differ only in their names and nodes."""
+    annotations = {**get_annotations(pod), LAST_APPLIED: None}
+    parts = [pod["metadata"]["namespace"], get_labels(pod), annotations, {**pod["spec"], "nodeName": None}]
+    return _TOKEN_VOLUME_NAME.sub(b"", orjson.dumps(parts, option=orjson.OPT_SORT_KEYS))
 
 
 def is_mirror_pod(pod: JsonObject) -> bool:

@@ -26,6 +26,7 @@ from kube32_sim.apis.core.pod.state import is_finished, is_ready, list_container
 from kube32_sim.apiserver.admission.request import AdmissionRequest
 from kube32_sim.apiserver.admission.webhook.configuration import Webhook, WebhookStandIn
 from kube32_sim.apiserver.registry.write import KindHook, Write
+from kube32_sim.client import CONTAINER_BEHAVIORS
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.client.runtime.controller import Emit
 from kube32_sim.features.preview.cluster_copy.admission import InferredAdmission
@@ -42,7 +43,7 @@ from kube32_sim.features.preview.scheduling.profiles import choose_preview_profi
 from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Kind, Warnings
-from kube32_sim.kubelet.state.rejection import BUS_IN_USE, CONFIG_ERROR, INSUFFICIENT_MEMORY
+from kube32_sim.kubelet.state.rejection import BUS_IN_USE, CONFIG_ERROR, FAILED_SANDBOX, INSUFFICIENT_MEMORY
 from kube32_sim.scheduler.algorithms import create_algorithm
 from kube32_sim.scheduler.cache import PodInfo
 from kube32_sim.storage.gc_pause import pause_gc
@@ -439,6 +440,9 @@ class ClusterCopy:
             obj = stored.get_object()
             if obj.get("type") == "Warning":
                 self.experiment.log.observe_warning(obj)
+                pod = self.store.get_by_uid(obj["involvedObject"].get("uid", ""))
+                if obj.get("reason") == FAILED_SANDBOX and pod is not None:
+                    self._track_pod(pod, is_gone=False)
             return
         if group_resource == NODES:
             spec = stored.get_object().get("spec")
@@ -488,10 +492,17 @@ class ClusterCopy:
         self.defer("kubelet", node, partial(self._start_kubelet, node))
         if is_gone or self.store.get(NODES, node) is None:
             return
-        is_steady = is_finished(pod) or self.scope.is_frozen(pod) or _waits_for_a_change(pod)
+        is_blocked = _waits_for_a_change(pod) or self._lacks_sandbox(pod)
+        is_steady = is_finished(pod) or self.scope.is_frozen(pod) or is_blocked
         if stored.deleting or not (is_steady or (is_ready(pod) and pod["spec"].get("restartPolicy") == "Always")):
             grace_period = pod["metadata"].get("deletionGracePeriodSeconds", 0)
             self._changing_pods[stored.key] = node, max(STARTUP_PERIOD, grace_period + QUIET_PERIOD)
+
+    def _lacks_sandbox(self, pod: JsonObject) -> bool:
+        """Return whether time alone cannot give a pod its sandbox, as on a node that has no free address."""
+        warning = self.experiment.log.pod_warnings.get(pod["metadata"]["uid"], "")
+        has_failed = warning.startswith(FAILED_SANDBOX) and not pod["status"].get("podIP")
+        return has_failed and not self.store.count(CONTAINER_BEHAVIORS.group_resource)  # Their failures can end.
 
 
 def _waits_for_a_change(pod: JsonObject) -> bool:

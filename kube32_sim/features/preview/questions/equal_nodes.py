@@ -11,15 +11,12 @@ import orjson
 from kube32_sim.apimachinery.group_resources import EVENTS, LEASES, NODES, PODS
 from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_labels, get_nested
 from kube32_sim.apis.core.pod.state import is_ready
-from kube32_sim.apis.core.pod.token_volume import TOKEN_VOLUME_PREFIX
-from kube32_sim.features.preview.cluster_copy.change_log import without_node
-from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node
+from kube32_sim.features.preview.cluster_copy.pod_roles import fingerprint_pod, is_tied_to_node
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.questions.apply.containers import list_node_matches
 from kube32_sim.scheduler.kubernetes.algorithm import KubernetesAlgorithm
 from kube32_sim.storage.objects import StoredObject
 
-_TOKEN_VOLUME_NAME = re.compile(rf"{TOKEN_VOLUME_PREFIX}\w+".encode())
 _WORD = re.compile(rb"[a-z0-9.-]+")
 
 
@@ -66,17 +63,8 @@ def _describe_node(cluster: ClusterCopy, stored: StoredObject) -> bytes:
 
 def _describe_pod(cluster: ClusterCopy, stored: StoredObject) -> bytes:
     pod = stored.get_object()
-    parts = [
-        stored.owners or stored.uid,
-        get_labels(pod),
-        get_annotations(pod),
-        without_node(pod)["spec"],
-        pod["status"].get("phase"),
-        is_ready(pod),
-        stored.deleting,
-        cluster.scope.is_frozen(pod),
-    ]
-    text = _TOKEN_VOLUME_NAME.sub(b"", orjson.dumps(parts, option=orjson.OPT_SORT_KEYS))
+    state = [pod["status"].get("phase"), is_ready(pod), stored.deleting, cluster.scope.is_frozen(pod)]
+    text = orjson.dumps([stored.owners or stored.uid, state]) + fingerprint_pod(pod)
     # Each pod of a DaemonSet has an affinity to its own node.
     return _remove_name(text, pod["spec"].get("nodeName", "")) if is_tied_to_node(pod) else text
 

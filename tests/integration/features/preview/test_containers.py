@@ -2,6 +2,8 @@
 
 import pytest
 
+from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
+from kube32_sim.kubelet.node import addresses
 from tests.integration.features.preview.exports import job, shell
 from tests.integration.features.preview.helpers import machine, named, nodes_of, status_of, web
 from tests.support import objects
@@ -36,6 +38,31 @@ def test_hook_that_succeeds_on_a_retry_is_not_reported(preview_files):
 def test_failing_job_is_warned_about(passing_preview):
     err = passing_preview(MACHINES, [job("migrate", containers=shell("sleep 200; false"))])
     assert 'Warning: Job/migrate: container "c" would exit with code 1' in err
+
+
+def test_equal_standalone_pods_share_one_run_and_its_result(failing_preview, monkeypatch):
+    watched = []
+    trial = ClusterCopy.trial
+
+    def record_trial(cluster, failed_nodes=(), **options):
+        watched.extend(options.get("watched_pods", ()))
+        return trial(cluster, failed_nodes, **options)
+
+    monkeypatch.setattr(ClusterCopy, "trial", record_trial)
+    err = failing_preview(
+        MACHINES, [named_pod("ok"), named_pod("a", containers=BRIEF), named_pod("b", containers=BRIEF)]
+    )
+    assert watched == ["default/ok", "default/a"]
+    assert 'Pod/a: container "c" would exit' in err
+    assert 'Pod/b: container "c" would exit' in err
+    assert "Pod/ok" not in err
+
+
+def test_preview_does_not_wait_for_pods_that_get_no_address(failing_preview, monkeypatch):
+    attempts = []
+    monkeypatch.setattr(addresses, "allocate_pod_ip", lambda *arguments: attempts.append(arguments) or "")
+    assert "would not pass kubelet admission or not start" in failing_preview(MACHINES, [named_pod("p")])
+    assert 0 < len(attempts) < 10  # Ten minutes would take 60.
 
 
 NEVER_READY = shell("sleep infinity", readinessProbe={"exec": {"command": ["false"]}})

@@ -23,7 +23,7 @@ from kube32_sim.apis.sim.container_behaviors import matches_node, parse_containe
 from kube32_sim.client import CONTAINER_BEHAVIORS
 from kube32_sim.features.preview.cluster_copy.change_log import find_workload
 from kube32_sim.features.preview.cluster_copy.gaps import MAX_RESTARTS
-from kube32_sim.features.preview.cluster_copy.pod_roles import describe_startup_problem
+from kube32_sim.features.preview.cluster_copy.pod_roles import describe_startup_problem, fingerprint_pod
 from kube32_sim.features.preview.cluster_copy.running import STARTUP_PERIOD, ClusterCopy
 from kube32_sim.features.preview.results import Workload
 from kube32_sim.features.preview.source.references import iter_references
@@ -50,7 +50,8 @@ class ContainerProblem(NamedTuple):
 async def find_container_problems(cluster: ClusterCopy, pods: Iterable[JsonObject]) -> list[ContainerProblem]:
     """Start bound pods again, with their scripts, and watch them for `STARTUP_PERIOD`.
 
-    Of the pods of a workload that a script cannot tell apart, only one is started.
+    Of the pods of a workload that a script cannot tell apart, only one is started. The same goes for standalone pods
+    that are equal and run no script.
     """
     store = cluster.store
     by_workload: dict[Workload, list[StoredObject]] = defaultdict(list)
@@ -59,7 +60,15 @@ async def find_container_problems(cluster: ClusterCopy, pods: Iterable[JsonObjec
             by_workload[find_workload(store, pod)].append(stored)
     problems: list[ContainerProblem] = []
     watched: dict[Workload, list[str]] = {}
+    originals: dict[bytes, Workload] = {}
+    copies: dict[Workload, list[Workload]] = defaultdict(list)
     for workload, members in by_workload.items():
+        first = members[0].get_object()
+        if workload.kind == "Pod" and not runs_script(cluster, first["spec"]):
+            original = originals.setdefault(fingerprint_pod(first), workload)
+            if original != workload:
+                copies[original].append(workload)
+                continue
         keys = _select_distinct_pods(cluster, members)
         watched[workload] = keys[:MAX_WATCHED_PODS]
         cluster.warnings.add(
@@ -73,7 +82,8 @@ async def find_container_problems(cluster: ClusterCopy, pods: Iterable[JsonObjec
     async with cluster.trial(watched_pods=dict.fromkeys(chain.from_iterable(watched.values()))):
         await cluster.clock.advance(STARTUP_PERIOD)
         for workload, keys in watched.items():
-            problems += _collect_problems(cluster, workload, keys)
+            found = _collect_problems(cluster, workload, keys)
+            problems += (item._replace(workload=equal) for equal in (workload, *copies[workload]) for item in found)
     return problems
 
 
