@@ -11,6 +11,7 @@ from kube32_sim.client.runtime.controller import Emit, build_object_reference
 from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.kubelet.interface import NodeContext, Platform
 from kube32_sim.kubelet.node.status import COMPONENT
+from kube32_sim.kubelet.pods.restarts import MAX_BACKOFF, only_repeats_failed_pull
 from kube32_sim.kubelet.pods.status import build_status_patch
 from kube32_sim.kubelet.pods.worker import PodWorker
 from kube32_sim.kubelet.runtime.cached_pod import CachedPod
@@ -57,7 +58,8 @@ class PodPublisher:
         outbox = worker.entry.outbox
         try:
             await self._write_checkpoints(worker)
-            if self._platform.should_write_status(worker.entry, state, is_deleting=is_deleting):
+            is_due = self._platform.should_write_status(worker.entry, state, is_deleting=is_deleting)
+            if is_due and not self._is_unseen_retry(outbox.published, state):
                 await self._write_status(worker, state)
                 outbox.published = state
         except ApiError as error:
@@ -76,6 +78,15 @@ class PodPublisher:
             outbox.events = ()
         if is_deleting:
             await self._delete(worker)
+
+    def _is_unseen_retry(self, published: PodState | None, state: PodState) -> bool:
+        """Return whether a status shows only another failed pull, and returns to the stored one before anyone looks.
+
+        Writing these would be most of the cost of a long advance. The last ones are written, which sets the time in
+        managedFields.
+        """
+        is_unseen = self._clock.deferred_writes.are_pods_unseen(until=state.updated_at + 2 * MAX_BACKOFF)
+        return is_unseen and published is not None and only_repeats_failed_pull(published, state)
 
     def _record(self, worker: PodWorker, event: PodLifecycleEvent) -> None:
         reference = build_object_reference("v1", "Pod", worker.pod, event.field)

@@ -23,6 +23,7 @@ class DeferredWrites:
         self._pending: dict[str, dict[Callable[[], None], None]] = {}
         self._allowing = 0
         self._forbidding = 0
+        self._pod_conditions: list[Callable[[float], bool]] = []
 
     def __bool__(self) -> bool:
         return bool(self._pending)
@@ -57,6 +58,20 @@ class DeferredWrites:
         finally:
             self._allowing -= 1
             self.flush()
+
+    def are_pods_unseen(self, until: float) -> bool:
+        """Return whether no client is going to look at a pod before the Unix time `until`."""
+        conditions = self._pod_conditions
+        return self.is_allowed and bool(conditions) and all(condition(until) for condition in conditions)
+
+    @contextmanager
+    def decide_unseen_pods(self, condition: Callable[[float], bool]) -> Iterator[None]:
+        """Add a condition for `are_pods_unseen` during the block. An advance allows it, and a watch vetoes that."""
+        self._pod_conditions.append(condition)
+        try:
+            yield
+        finally:
+            self._pod_conditions.remove(condition)
 
     @contextmanager
     def forbid(self) -> Iterator[None]:

@@ -8,7 +8,7 @@ from functools import partial
 from aiohttp import web
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.group_resources import EVENTS, NODES
+from kube32_sim.apimachinery.group_resources import EVENTS, NODES, PODS
 from kube32_sim.apimachinery.paths import Endpoint, RequestTarget
 from kube32_sim.apis import sim
 from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext
@@ -44,7 +44,13 @@ class ConsistencyGuard:
         is_blind = endpoint.verb == "watch" and target.resource_type.group_resource not in (NODES, EVENTS)
         if not is_advance and not is_blind:
             handler = partial(self._forbid_deferring, handler)
+        elif target.resource_type.group_resource == PODS:
+            handler = partial(self._watch_pods, handler)
         return handler
+
+    async def _watch_pods(self, handler: HandlerFunc, context: RequestContext, accept: str) -> web.StreamResponse:
+        with self._registry.clock.deferred_writes.decide_unseen_pods(lambda _: False):
+            return await handler(context, accept)
 
     def _forbid_deferring(
         self, handler: HandlerFunc, context: RequestContext, accept: str

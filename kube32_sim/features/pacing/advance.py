@@ -53,6 +53,8 @@ async def advance_clock(
                 pauses = pacer if await pacer.begin() else None
         if seconds > 0 and clock.mode != "Real" and not is_remote:
             programs.note_skip()
+        end = clock.now() + seconds
+        stack.enter_context(clock.deferred_writes.decide_unseen_pods(lambda until: until < end))
         return await programs.kubelets.advance(seconds, report_failures, pauses)
 
 

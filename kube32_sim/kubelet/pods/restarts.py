@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.kubelet.runtime.interface import ContainerKind
-from kube32_sim.kubelet.state.pod import PodLifecycleEvent, TerminatedState, format_pod
+from kube32_sim.kubelet.state.pod import ContainerState, PodLifecycleEvent, PodState, TerminatedState, format_pod
+from kube32_sim.kubelet.state.rejection import IMAGE_ERROR
 
 INITIAL_BACKOFF = 10.0
 MAX_BACKOFF = 300.0
@@ -53,3 +54,19 @@ def compute_nth_backoff(restart: int) -> float:
 def build_backoff_event(pod: JsonObject, name: str, field: str) -> PodLifecycleEvent:
     message = f"Back-off restarting failed container {name} in pod {format_pod(pod)}"
     return PodLifecycleEvent("Warning", "BackOff", message, field)
+
+
+def only_repeats_failed_pull(old: PodState, new: PodState) -> bool:
+    """Return whether a pull has just failed again after the longest back-off, and nothing else has changed."""
+    waits = [container.waiting for container in new.all_containers if _retries_pull(container)]
+    has_failed = any(waiting and waiting.reason == IMAGE_ERROR for waiting in waits)
+    return has_failed and _without_pull_retries(old) == _without_pull_retries(new)
+
+
+def _retries_pull(container: ContainerState) -> bool:
+    return container.waiting is not None and container.waiting.pull_backoff == MAX_BACKOFF
+
+
+def _without_pull_retries(state: PodState) -> PodState:
+    containers = (each._replace(waiting=None) if _retries_pull(each) else each for each in state.all_containers)
+    return state.with_containers(tuple(containers))._replace(updated_at=0.0)
