@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import hashlib
 import time
 from collections.abc import Callable, Iterator
@@ -39,6 +40,7 @@ class Run:
 
     @contextmanager
     def timed(self) -> Iterator[None]:
+        gc.collect()  # Otherwise a short block may pay for a collection that its setup has made due.
         started = time.process_time()
         yield
         self.seconds += time.process_time() - started
