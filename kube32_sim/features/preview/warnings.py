@@ -89,10 +89,10 @@ class Kind(Enum):
         "new nodes may not help {objects}, because pending pods race with DaemonSet pods for their room; delete the "
         "pending pods until the new nodes run their DaemonSet pods",
     )
-    APPLY_RACE = Definition(
+    ROOM_RACE = Definition(
         Severity.REASON,
-        "a race between the manifests' workloads",
-        "new nodes may not help {objects}, because the workloads of the manifests race for their room",
+        "a race between workloads",
+        "new nodes may not help {objects}, because the pods of several workloads race for their room",
     )
     REPLACEMENT_RACE = Definition(
         Severity.REASON,

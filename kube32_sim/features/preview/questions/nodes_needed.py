@@ -208,10 +208,9 @@ async def _carry_out(cluster: ClusterCopy, search: NodeSearch, nodes: Mapping[st
     await application.run(in_turn=timing.in_turn)
     result = await _describe(cluster, application, pending, nodes)
     unplaced = list(dict.fromkeys((*result.unplaced, *lost)))
-    if timing.in_turn:
-        cluster.warnings.add(Kind.APPLY_RACE, unplaced or "all pods")
-    elif losing and has_race:
-        cluster.warnings.add(Kind.DAEMON_RACE, unplaced)
+    if losing:
+        kind = Kind.DAEMON_RACE if has_race and not losing.in_turn else Kind.ROOM_RACE
+        cluster.warnings.add(kind, unplaced or "all pods")
     return replace(result, unplaced=unplaced, must_arrive_together=has_race, pods_to_move=search.pods_to_move)
 
 

@@ -94,7 +94,7 @@ def test_explain_does_not_advise_a_node_that_earlier_workloads_of_the_file_may_f
     scenario = Scenario(KUBERNETES, [MACHINE], [build_workload("Pod", "old", "10Gi")], manifests)
     answer = ask_about(scenario, "--explain", "new")
     assert "add one linux node like n0" not in [change["text"] for change in answer.status["changes"]]
-    assert "the workloads of the manifests race for their room" in answer.stderr
+    assert "the pods of several workloads race for their room" in answer.stderr
 
 
 def test_preview_names_the_race_between_a_pod_and_an_earlier_deployment():
@@ -150,6 +150,14 @@ def test_nodes_to_survive_is_no_if_only_a_race_keeps_a_bare_pod_off_the_workers(
     manifests = [build_workload("Deployment", "web", "3Gi"), build_workload("Pod", "bare", "3Gi")]
     scenario = Scenario(KUBERNETES, [main, build_node("n1", "linux", "b")], [], manifests)
     assert check_nodes_to_survive(["node", "--workers-only"], scenario) == "race"
+
+
+def test_explain_names_the_race_between_pending_pods_for_a_new_node():
+    sizes = {"old": "12Gi", "small": "7Gi", "large": "12Gi"}
+    existing = [build_workload("Pod", name, size) for name, size in sizes.items()]
+    answer = ask_about(Scenario(KUBERNETES, [MACHINE], existing, []), "--explain", "small")
+    assert "board" not in list_remedies(answer)
+    assert "the pods of several workloads race for their room" in answer.stderr
 
 
 def test_nodes_needed_names_the_race_between_pending_pods_and_a_daemon_set():

@@ -98,8 +98,8 @@ class SuggestionTrials:
                 continue
             if order is not ArrivalOrder.DAEMONS_FIRST and has_daemon_race(self._cluster):
                 self.lost_race = Kind.DAEMON_RACE
-            elif adds_node and len(paces) > 1 and (in_turn or await self._try(changes, order, in_turn=True)):
-                self.lost_race = self.lost_race or Kind.APPLY_RACE
+            elif adds_node and (results or (len(paces) > 1 and await self._try(changes, order, in_turn=True))):
+                self.lost_race = self.lost_race or Kind.ROOM_RACE
             return None
         victims = dict.fromkeys(victim for result in results for victim in result.victims)
         return max(results, key=lambda result: result.still_pending)._replace(victims=tuple(victims))
