@@ -160,6 +160,19 @@ def test_explain_names_the_race_between_pending_pods_for_a_new_node():
     assert "the pods of several workloads race for their room" in answer.stderr
 
 
+def test_explain_does_not_advise_freeing_room_for_which_another_pod_preempts_forever():
+    # The daemon pod always returns to its node, so `large` never runs, and keeps its nomination.
+    existing = [
+        build_workload("DaemonSet", "agent", "4Gi"),
+        build_workload("Pod", "old", "3Gi", priorityClassName="urgent"),
+        build_workload("Pod", "pending", "9Gi", nodeSelector={HOSTNAME: "n0"}),
+        build_workload("Deployment", "large", "13Gi", priorityClassName="urgent"),
+    ]
+    options = {**KUBERNETES, "scheduler_profile": "kestrel"}
+    scenario = Scenario(options, [MACHINE, build_node("n1", "linux")], existing, [])
+    assert "delete" not in list_remedies(ask_about(scenario, "--explain", "pending"))
+
+
 def test_nodes_needed_names_the_race_between_pending_pods_and_a_daemon_set():
     existing = [build_workload("DaemonSet", "agent", "4Gi"), build_workload("Deployment", "web", "7Gi", 3)]
     answer = ask_about(Scenario(KUBERNETES, [MACHINE], existing, []), "--nodes-needed")

@@ -67,6 +67,8 @@ async def make_changes(
         ApiError: The API server rejects a change.
         InapplicableChangeError: A change cannot be made.
     """
+    # A pod that has given up preempting in the copy never does in a cluster, and may take the room that a change frees.
+    cluster.scheduler.preemptions.clear()
     for change in changes:
         if change.kind == "priority":
             priority_class = {"metadata": {"name": _PRIORITY_CLASS}, "value": change.after}
