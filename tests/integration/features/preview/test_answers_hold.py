@@ -7,6 +7,7 @@ from tests.integration.features.preview.acting.questions import (
     Answer,
     ask,
     check_apply,
+    check_explain,
     check_nodes_needed,
     check_nodes_to_survive,
     check_random_question,
@@ -15,6 +16,7 @@ from tests.integration.features.preview.acting.scenarios import (
     CONTROL_PLANE,
     HOSTNAME,
     SETUPS,
+    WASM_IMAGE,
     Scenario,
     build_node,
     build_workload,
@@ -171,6 +173,15 @@ def test_explain_does_not_advise_freeing_room_for_which_another_pod_preempts_for
     options = {**KUBERNETES, "scheduler_profile": "kestrel"}
     scenario = Scenario(options, [MACHINE, build_node("n1", "linux")], existing, [])
     assert "delete" not in list_remedies(ask_about(scenario, "--explain", "pending"))
+
+
+def test_explain_does_not_advise_a_rollout_whose_pods_race_with_another_on_their_board():
+    existing = [
+        build_workload("Deployment", "web", "90Ki", 3, WASM_IMAGE),
+        build_workload("DaemonSet", "agent", "30Ki", image=WASM_IMAGE),
+        build_workload("Pod", "pending", "60Ki", image=WASM_IMAGE),
+    ]
+    assert not check_explain(Scenario({"strict": True}, [BOARD], existing, [])).startswith("wrong")
 
 
 def test_nodes_needed_names_the_race_between_pending_pods_and_a_daemon_set():

@@ -18,7 +18,7 @@ from kube32_sim.features.preview.cluster_copy.change_log import find_workload, l
 from kube32_sim.features.preview.cluster_copy.new_nodes import ArrivalOrder, has_daemon_race, list_arrival_orders
 from kube32_sim.features.preview.cluster_copy.pod_roles import describe_startup_problem, is_tied_to_node
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
-from kube32_sim.features.preview.cluster_copy.waiting_pods import list_contested_boards
+from kube32_sim.features.preview.cluster_copy.waiting_pods import list_contested_boards, list_waiting_pods
 from kube32_sim.features.preview.questions.apply.placements import PlacementReporter, count_desired_pods
 from kube32_sim.features.preview.questions.apply.prediction import predict, races_with_controllers
 from kube32_sim.features.preview.questions.explain.actions import InapplicableChangeError, get_owner, make_changes
@@ -151,7 +151,7 @@ class SuggestionTrials:
             return None
         # A controller that could not create pods before the changes reports that again, through no fault of theirs.
         created = [item for item in PlacementReporter(cluster, {}).list_placements() if self._exists(item.pod.obj)]
-        if self._has_done_harm(changes, created, allowed=Counter()):
+        if self._has_done_harm(changes, created, allowed=Counter()) or self._has_won_race_on_board():
             return None
         victims = PlacementReporter(cluster, {}).list_victims()
         if manifests:
@@ -159,7 +159,7 @@ class SuggestionTrials:
             has_new_problem = not _list_other_problems(prediction) <= self._problems
             if has_new_problem or self._has_done_harm(changes, prediction.placements, allowed=self._failing):
                 return None
-            if self._takes_room_of_others(changes, in_turn=in_turn):
+            if self._takes_room_of_others(changes, in_turn=in_turn) or self._has_won_race_on_board():
                 return None
             victims += PlacementReporter(cluster, {}).list_victims()
         # A deletion is useless if the pod comes back, or if scaling down removes another pod. A StatefulSet removes its
@@ -193,6 +193,21 @@ class SuggestionTrials:
                 return True
         failing = Counter(item.pod.workload for item in placements if not item.would_run and item.pod.key not in lost)
         return any(workload != self._workload for workload in failing - allowed)
+
+    def _has_won_race_on_board(self) -> bool:
+        """Return whether a pod of the workload has started in freed room for which another workload's pod waits.
+
+        A board retries its waiting pods periodically, so the other pod could as well have come first.
+        """
+        cluster = self._cluster
+        log = cluster.experiment.log
+        freed = {pod["spec"].get("nodeName") for pod in log.deleted.values() if _runs(pod)}
+        started = (pod for pod in self._list_replicas(cluster) if pod["metadata"]["uid"] in log.created and _runs(pod))
+        boards = freed.intersection(pod["spec"]["nodeName"] for pod in started)
+        waiting = (pod.get_object() for pod in list_waiting_pods(cluster)) if boards else ()
+        return any(
+            pod["spec"]["nodeName"] in boards and find_workload(cluster.store, pod) != self._workload for pod in waiting
+        )
 
     def _exists(self, pod: JsonObject) -> bool:
         return self._cluster.store.get(PODS, get_namespaced_name(pod)) is not None
