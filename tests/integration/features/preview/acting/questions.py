@@ -317,10 +317,7 @@ def remedy_holds(
         move_pods(cluster, scenario, [change["move"] for change in changes if "move" in change])
         apply(cluster, scenario.manifests)
         now_ready, now_unready = count_pods(cluster)
-    # Without the changes, the workload may have won a race for the room, and then has no pod left to gain.
-    has_all = now_ready[name] >= max(1, ready[name], count_replicas([workload])[name]) and not now_unready[name]
-    has_gained = now_ready[name] > ready[name] or has_all
-    is_helped = has_gained and now_unready[name] <= changes[0].get("stillPending", 0)
+    is_helped = now_ready[name] > ready[name] and now_unready[name] <= changes[0].get("stillPending", 0)
     harmed = {*(ready - now_ready), *(now_unready - unready)}
     # A pod that ran before must not be lost to a preemption, even if the file alone would have that effect too.
     lost = set(before - now_ready) if changes[0]["kind"] == "board" else set()
@@ -330,8 +327,9 @@ def remedy_holds(
 def check_explain(scenario: Scenario) -> Verdict | None:
     """Explain a pod of the file, or else a pending pod of the cluster. Each suggested remedy is a yes."""
     with scenario.start() as cluster:
+        placements = ask(cluster, scenario.manifests).status["placements"] if scenario.manifests else []
         if scenario.manifests:
-            names = [item["pod"] for item in ask(cluster, scenario.manifests).status["placements"] if not item["node"]]
+            names = [item["pod"] for item in placements if not item["node"]]
         else:
             pending = [pod["metadata"]["name"] for pod in cluster.list("pods") if not pod["spec"].get("nodeName")]
             names = list_waiting_pods(cluster) + pending
@@ -345,6 +343,10 @@ def check_explain(scenario: Scenario) -> Verdict | None:
     name = get_workload_name(names[0])
     if status["fits"]:
         return "wrong yes" if unready[name] else "yes"
+    if placements:
+        # The workload may have won a race here that it lost in the preview. The user sees only the preview's result.
+        shown = sum(get_workload_name(item["pod"]) == name for item in placements if item["node"])
+        ready[name] = min(ready[name], shown)
     remedies = [[change] for change in status["changes"]] or list(filter(None, [status["pair"]]))
     if remedies:
         return "yes" if all(remedy_holds(scenario, name, item, ready, unready) for item in remedies) else "wrong yes"
