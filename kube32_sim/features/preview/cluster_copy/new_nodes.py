@@ -160,6 +160,10 @@ class ArrivalOrder(Enum):
     SMALL_PENDING_FIRST = auto()
     LARGE_PENDING_FIRST = auto()
 
+    @property
+    def is_by_size(self) -> bool:
+        return self in (ArrivalOrder.SMALL_PENDING_FIRST, ArrivalOrder.LARGE_PENDING_FIRST)
+
 
 def list_arrival_orders(cluster: ClusterCopy) -> list[ArrivalOrder]:
     """Return the orders that can have different results if nodes are added now."""
@@ -217,17 +221,17 @@ async def _create_nodes(cluster: ClusterCopy, templates: Mapping[str, NodeTempla
         for pod in template.pods:
             await _add_running_pod(cluster, pod, f"{get_name(pod).removesuffix(f'-{template.name}')}-{name}", name)
             cluster.warnings.add(Kind.NEW_NODE_RUNS_PODS, get_name(pod))
-        if order in (ArrivalOrder.SMALL_PENDING_FIRST, ArrivalOrder.LARGE_PENDING_FIRST):
-            await _schedule_by_size(cluster, largest_first=order is ArrivalOrder.LARGE_PENDING_FIRST)
+        if order.is_by_size:
+            await schedule_by_size(cluster, order)
         elif order is ArrivalOrder.PENDING_FIRST and _fills_nodes_one_by_one(cluster):
             await cluster.catch_up()
     await cluster.settle()
 
 
-async def _schedule_by_size(cluster: ClusterCopy, *, largest_first: bool) -> None:
+async def schedule_by_size(cluster: ClusterCopy, order: ArrivalOrder) -> None:
     """Release the pending pods to the scheduler in a few batches, by priority and then by their requests."""
     specs = {key: pod.requirements.spec for key, pod in cluster.scheduler.cache.waiting.items()}
-    queue = sorted(specs, key=lambda key: specs[key].request.amounts, reverse=largest_first)
+    queue = sorted(specs, key=lambda key: specs[key].request.amounts, reverse=order is ArrivalOrder.LARGE_PENDING_FIRST)
     queue.sort(key=lambda key: specs[key].priority, reverse=True)
     held = set(queue)
     cluster.scheduler.hold_back(lambda pod: get_namespaced_name(pod) in held or cluster.has_given_up_preempting(pod))

@@ -184,6 +184,16 @@ def test_explain_does_not_advise_a_rollout_whose_pods_race_with_another_on_their
     assert not check_explain(Scenario({"strict": True}, [BOARD], existing, [])).startswith("wrong")
 
 
+def test_explain_does_not_advise_freeing_room_for_which_pending_pods_race():
+    cordoned = {**build_node("n1", "linux"), "spec": {"unschedulable": True}}
+    sizes = {"old": "12Gi", "small": "7Gi", "large": "12Gi"}
+    existing = [build_workload("Pod", name, size) for name, size in sizes.items()]
+    remedies = list_remedies(ask_about(Scenario(KUBERNETES, [MACHINE, cordoned], existing, []), "--explain", "small"))
+    assert "toleration" in remedies
+    assert "uncordon" not in remedies
+    assert "delete" not in remedies
+
+
 def test_nodes_needed_names_the_race_between_pending_pods_and_a_daemon_set():
     existing = [build_workload("DaemonSet", "agent", "4Gi"), build_workload("Deployment", "web", "7Gi", 3)]
     answer = ask_about(Scenario(KUBERNETES, [MACHINE], existing, []), "--nodes-needed")

@@ -19,7 +19,7 @@ from kube32_sim.client import PODS as POD_RESOURCE
 from kube32_sim.client import PRIORITY_CLASSES
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.cluster_copy.change_log import find_workload, list_workload_pods
-from kube32_sim.features.preview.cluster_copy.new_nodes import ArrivalOrder, add_nodes
+from kube32_sim.features.preview.cluster_copy.new_nodes import ArrivalOrder, add_nodes, schedule_by_size
 from kube32_sim.features.preview.cluster_copy.pod_roles import honors_deletion_cost, is_waiting_for_room
 from kube32_sim.features.preview.cluster_copy.running import MAX_JOB_BACKOFF, ClusterCopy
 from kube32_sim.features.preview.cluster_copy.stand_ins import build_twin
@@ -69,6 +69,10 @@ async def make_changes(
     """
     # A pod that has given up preempting in the copy never does in a cluster, and may take the room that a change frees.
     cluster.scheduler.preemptions.clear()
+    # Pending pods race for the room of an uncordoned node or a deleted pod, as they do for that of a new node.
+    holds_pods = order.is_by_size and not any(change.new_node for change in changes)
+    if holds_pods:
+        cluster.scheduler.hold_back(lambda pod: True)
     for change in changes:
         if change.kind == "priority":
             priority_class = {"metadata": {"name": _PRIORITY_CLASS}, "value": change.after}
@@ -79,6 +83,9 @@ async def make_changes(
             await _fix_node(cluster, change.fixed_node)
         if change.new_node:
             await add_nodes(cluster, {change.target.removeprefix("node/"): change.new_node}, order)
+    if holds_pods:
+        await cluster.settle()
+        await schedule_by_size(cluster, order)
     if any(change.edit for change in changes):
         own = next(
             (item for item in manifests if Workload(item.namespace, f"{item.kind}/{item.name}") == workload), None

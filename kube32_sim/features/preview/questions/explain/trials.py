@@ -88,7 +88,10 @@ class SuggestionTrials:
     async def run(self, changes: Sequence[ProposedChange]) -> TrialResult | None:
         """Return what the changes achieve, or None unless more pods of the workload then run, without harm."""
         adds_node = any(change.new_node for change in changes)
-        orders = list_arrival_orders(self._cluster) if adds_node else [ArrivalOrder.DAEMONS_FIRST]
+        orders = list_arrival_orders(self._cluster)
+        if not adds_node:
+            frees_room = any(change.fixed_node or change.deleted_pod for change in changes)
+            orders = [ArrivalOrder.DAEMONS_FIRST, *(order for order in orders if frees_room and order.is_by_size)]
         paces = (False, True) if races_with_controllers(self._cluster, self._manifests) else (False,)
         results: list[TrialResult] = []
         for order, in_turn in product(orders, paces):
@@ -96,7 +99,7 @@ class SuggestionTrials:
             if result is not None:
                 results.append(result)
                 continue
-            if order is not ArrivalOrder.DAEMONS_FIRST and has_daemon_race(self._cluster):
+            if adds_node and order is not ArrivalOrder.DAEMONS_FIRST and has_daemon_race(self._cluster):
                 self.lost_race = Kind.DAEMON_RACE
             elif adds_node and (results or (len(paces) > 1 and await self._try(changes, order, in_turn=True))):
                 self.lost_race = self.lost_race or Kind.ROOM_RACE
@@ -148,6 +151,7 @@ class SuggestionTrials:
         try:
             manifests = await make_changes(cluster, changes, self._pod, self._workload, self._manifests, order=order)
         except (ApiError, InapplicableChangeError):
+            cluster.scheduler.hold_back(cluster.has_given_up_preempting)  # The end of a trial does not release pods.
             return None
         # A controller that could not create pods before the changes reports that again, through no fault of theirs.
         created = [item for item in PlacementReporter(cluster, {}).list_placements() if self._exists(item.pod.obj)]
