@@ -25,10 +25,16 @@ class ChangeLog:
         self._keys.append(key)
         self.position += 1
 
+    def forget(self) -> None:
+        self._keys.clear()
+
+    def reaches(self, position: int) -> bool:
+        """Return whether no change since `position` has been forgotten."""
+        return self.position - position <= len(self._keys)
+
     def list_since(self, position: int) -> list[str] | None:
         """Return the keys that have changed since `position`, oldest first, or None if some have been forgotten."""
-        count = self.position - position
-        if count > len(self._keys):
+        if not self.reaches(position):
             return None
-        newest_first = list(islice(reversed(self._keys), count))
+        newest_first = list(islice(reversed(self._keys), self.position - position))
         return list(dict.fromkeys(reversed(newest_first)))

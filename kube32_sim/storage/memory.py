@@ -619,6 +619,7 @@ class MemoryStore:
         bucket.oldest_revision = event.revision
         self._log_bytes -= event.retained_bytes
         if not bucket.events:
+            bucket.changes.forget()
             self._buckets.discard_if_unused(bucket)
         return event
 

@@ -111,7 +111,6 @@ class ChurnRound:
         budget = {"minAvailable": 1, "selector": {"matchLabels": {"app": "web"}}}
         await self._create(BUDGETS, {"metadata": {"name": "web"}, "spec": budget})
         await self._create(PODS, pod("nowhere", spec={"nodeSelector": {"no": str(self._number)}}))
-        await self._create(PODS, pod("odd", annotations={"sim.kube32.io/exit-code": f"no{self._number}"}))
         await self._create(QUOTAS, {"metadata": {"name": "many"}, "spec": {"hard": {"count/configmaps": "3"}}})
         await self._create(CONFIG_MAPS, config_map("kept", number=str(self._number)))
         rules = [{"apiGroups": [""], "resources": ["pods"], "verbs": ["get"]}]

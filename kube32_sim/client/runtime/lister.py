@@ -103,7 +103,16 @@ class StoreLister:
             groups.put(stored)
         if len(groups) >= MIN_CACHED_GROUP_SIZE:
             self._groups[scope, classify] = _CachedGroups(groups, log, log.position)
+        self._drop_outdated_groups()
         return groups, changed
+
+    def _drop_outdated_groups(self) -> None:
+        """Drop the least recently used groups while they can no longer catch up, as for a deleted workload."""
+        while self._groups:
+            key, cached = next(iter(self._groups.items()))
+            if cached.log.reaches(cached.position):
+                return
+            del self._groups[key]
 
     def _select_scope(self, scope: Scope) -> Sequence[StoredObject]:
         if scope.owner_uid:
