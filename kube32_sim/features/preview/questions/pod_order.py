@@ -66,7 +66,8 @@ def list_order_dependent_workloads(cluster: ClusterCopy, *, in_turn: Sequence[Wo
     else:
         others = list(_iter_other_orders(pods, contested, without_room))
     results = []
-    for order in (pods, *others):
+    # The scheduler starts with the highest priority among the pods that are pending together, as they are in the copy.
+    for order in (sorted(pods, key=lambda pod: -pod.spec.priority), *others):
         with cache.transaction():
             for entry in placed.values():
                 cache.forget(entry)
@@ -89,24 +90,46 @@ def _iter_other_orders(
         yield sorted(pods, key=lambda pod: ids.generate_uid())
 
 
-def _count_pods_without_room(cluster: ClusterCopy, pods: Sequence[_Pod]) -> Counter[Workload]:
-    """Assume pods in the scheduler's cache in turn, and count those that get no node, or that their board refuses."""
+def _schedule(cluster: ClusterCopy, pods: Sequence[_Pod]) -> tuple[list[tuple[_Pod, str]], list[_Pod]]:
+    """Assume pods in the scheduler's cache in turn. Return those that get a node, with its name, and the others.
+
+    A pod may preempt those before it. One that would evict a bystander, which may then be lost, gets no node.
+    """
     cache = cluster.scheduler.cache
-    arrivals: dict[str, list[_Pod]] = defaultdict(list)
-    # A pod with a higher priority wins in any order, because it preempts the others.
-    waiting = sorted(pods, key=lambda pod: -pod.spec.priority)
-    while True:
-        unplaced = []
-        for pod in waiting:
-            if best := cluster.scheduler.algorithm.select_node(pod.spec):
-                cache.assume(cache.new_pod(pod.spec), best[1].name)
-                arrivals[best[1].name].append(pod)
+    algorithm = cluster.scheduler.algorithm
+    assumed: dict[str, tuple[_Pod, str]] = {}  # by the pod's name in the cache
+    waiting = list(pods)
+    has_progressed = True
+    # Retry for as long as that helps, because a pod may have an affinity to a later one.
+    while has_progressed:
+        has_progressed = False
+        queue, waiting = waiting, []
+        for pod in queue:
+            best = algorithm.select_node(pod.spec)
+            node = best[1].name if best else ""
+            if not node and any(other.spec.priority < pod.spec.priority for other, _ in assumed.values()):
+                target, victims = algorithm.find_preemption(pod.spec) or ("", ())
+                if victims and assumed.keys() >= set(victims):
+                    node = target
+                    for victim in victims:
+                        cache.forget(cache.bindings.get_pods_on_node(node)[victim])
+                        waiting.append(assumed.pop(victim)[0])
+            if node:
+                entry = cache.new_pod(pod.spec)
+                cache.assume(entry, node)
+                assumed[entry.name] = pod, node
+                has_progressed = True
             else:
-                unplaced.append(pod)
-        # Retry for as long as that helps, because a pod may have an affinity to a later one.
-        if len(unplaced) == len(waiting):
-            break
-        waiting = unplaced
+                waiting.append(pod)
+    return list(assumed.values()), waiting
+
+
+def _count_pods_without_room(cluster: ClusterCopy, pods: Sequence[_Pod]) -> Counter[Workload]:
+    """Schedule pods in turn, and count those that get no node, or that their board refuses."""
+    scheduled, unplaced = _schedule(cluster, pods)
+    arrivals: dict[str, list[_Pod]] = defaultdict(list)
+    for pod, node in scheduled:
+        arrivals[node].append(pod)
     keys = {pod.key for pod in pods}
     for node, arrived in arrivals.items():
         if ledger := _build_ledger(cluster, node, without=keys):

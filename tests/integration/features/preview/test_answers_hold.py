@@ -194,6 +194,20 @@ def test_explain_does_not_advise_freeing_room_for_which_pending_pods_race():
     assert "delete" not in remedies
 
 
+def test_nodes_to_survive_allows_for_a_late_replacement_that_preempts_a_bystander():
+    nodes = [
+        build_node(f"n{number}", kind, "ab"[number % 2])
+        for number, kind in enumerate(("esp32", "cardputer", "esp32", "esp32"))
+    ]
+    nodes[0]["metadata"]["labels"][CONTROL_PLANE] = ""
+    term = {"topologyKey": HOSTNAME, "labelSelector": {"matchLabels": {"app": "urgent"}}}
+    affinity = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
+    existing = [build_workload("Deployment", "large", "120Ki"), build_workload("Deployment", "small", "60Ki", 3)]
+    urgent = build_workload("Deployment", "urgent", "90Ki", 2, priorityClassName="urgent", affinity=affinity)
+    scenario = Scenario({"profile": "kestrel"}, nodes, existing, [build_workload("Pod", "bare", "60Ki"), urgent])
+    assert check_nodes_to_survive(["zone", "--workers-only"], scenario) == "yes"
+
+
 def test_nodes_needed_names_the_race_between_pending_pods_and_a_daemon_set():
     existing = [build_workload("DaemonSet", "agent", "4Gi"), build_workload("Deployment", "web", "7Gi", 3)]
     answer = ask_about(Scenario(KUBERNETES, [MACHINE], existing, []), "--nodes-needed")
