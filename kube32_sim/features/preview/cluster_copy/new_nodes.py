@@ -229,10 +229,12 @@ async def _create_nodes(cluster: ClusterCopy, templates: Mapping[str, NodeTempla
 
 
 async def schedule_by_size(cluster: ClusterCopy, order: ArrivalOrder) -> None:
-    """Release the pending pods to the scheduler in a few batches, by priority and then by their requests."""
+    """Release the pending pods to the scheduler in a few batches, by their requests.
+
+    Priorities do not count, because an urgent pod may be in its backoff. It then preempts those that came first.
+    """
     specs = {key: pod.requirements.spec for key, pod in cluster.scheduler.cache.waiting.items()}
     queue = sorted(specs, key=lambda key: specs[key].request.amounts, reverse=order is ArrivalOrder.LARGE_PENDING_FIRST)
-    queue.sort(key=lambda key: specs[key].priority, reverse=True)
     held = set(queue)
     cluster.scheduler.hold_back(lambda pod: get_namespaced_name(pod) in held or cluster.has_given_up_preempting(pod))
     batch_size = len(queue) // _MAX_BATCHES + 1

@@ -208,6 +208,17 @@ def test_nodes_to_survive_allows_for_a_late_replacement_that_preempts_a_bystande
     assert check_nodes_to_survive(["zone", "--workers-only"], scenario) == "yes"
 
 
+def test_nodes_needed_names_the_race_in_which_an_urgent_pod_preempts_a_pending_bare_one():
+    existing = [
+        build_workload("Pod", "old", "12Gi", priorityClassName="urgent"),
+        build_workload("Pod", "urgent", "7Gi", priorityClassName="urgent"),
+        build_workload("Pod", "bare", "9Gi"),
+    ]
+    answer = ask_about(Scenario(KUBERNETES, [MACHINE], existing, []), "--nodes-needed")
+    assert not answer.is_yes
+    assert "the pods of several workloads race for their room" in answer.stderr
+
+
 def test_nodes_needed_names_the_race_between_pending_pods_and_a_daemon_set():
     existing = [build_workload("DaemonSet", "agent", "4Gi"), build_workload("Deployment", "web", "7Gi", 3)]
     answer = ask_about(Scenario(KUBERNETES, [MACHINE], existing, []), "--nodes-needed")
