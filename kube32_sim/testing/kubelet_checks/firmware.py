@@ -26,8 +26,10 @@ async def check_firmware(bench: Bench) -> None:
     def get_phase() -> object:
         return get_nested(bench.find(FIRMWARE_ROLLOUTS), "status.phase")
 
-    if not get_annotation(kube32.FIRMWARE_SHA256):
-        await bench.wait_for_main_loop()  # The script may report its firmware only after it is Ready.
+    # The script may report its firmware only after it is Ready, and after a renewal. So see one whole round.
+    for _ in range(2):
+        if not get_annotation(kube32.FIRMWARE_SHA256):
+            await bench.wait_for_main_loop()
     if not get_annotation(kube32.FIRMWARE_SHA256):
         raise CheckSkippedError(f"node {bench.name} has no annotation {kube32.FIRMWARE_SHA256}")
     digest = await Kube32Handler(bench.cluster.registry).stage_firmware(IMAGE)
