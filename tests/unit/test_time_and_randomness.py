@@ -111,7 +111,6 @@ ALLOWED = {
     "kube32_sim/storage/etcd/connection.py": {"kube32_sim.apimachinery.clock.real.RealClock"},
     "kube32_sim/storage/sqlite/journal.py": {"kube32_sim.apimachinery.clock.real.RealClock"},
     "kube32_sim/features/snapshot/importer/resource.py": {"kube32_sim.apimachinery.clock.real.RealClock"},
-    "kube32_sim/features/preview/resource.py": {"kube32_sim.apimachinery.clock.real.RealClock"},
     "kube32_sim/cli/commands/clock.py": {"kube32_sim.apimachinery.clock.real.RealClock"},
     "kube32_sim/features/snapshot/save.py": {"kube32_sim.apimachinery.clock.real.RealClock"},
 }

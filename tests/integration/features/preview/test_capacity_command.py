@@ -169,7 +169,8 @@ def test_explain_and_how_many_work_against_running_server(tmp_path: Path, run_cl
         assert result.exit_code == 1
         change = result.stdout.splitlines()[3]
         assert change.split()[:6] == ["request", "76Ki", "less", "memory", "300Ki", "224Ki"]
-        result = run_cli("preview", "-f", tmp_path / "web.yaml", "--how-many", "--survive", "node", *connection)
+        question = ("--how-many", "--survive", "node", "--workers-only")
+        result = run_cli("preview", "-f", tmp_path / "web.yaml", *question, *connection)
         assert result.exit_code == 0
         lines = [line.split() for line in result.stdout.splitlines()]
         assert lines[:2] == [["TEMPLATE", "MORE", "SURVIVE"], ["Deployment/web", "4", "2"]]
