@@ -122,7 +122,7 @@ class ProcessManager:
 
     async def serve(self, *options: str) -> Process:
         """Start a simulator on a free port."""
-        kubeconfig = str(Path(self._folder.name) / "kubeconfig")
+        kubeconfig = str(Path(tempfile.mkdtemp(dir=self._folder.name), "kubeconfig"))  # Servers cannot share one.
         return await self.start("kube32_sim", "serve", "--port", "0", "--kubeconfig", kubeconfig, *options)
 
     async def start_kubelets(self, server: Process, count: int, name: str = "board") -> Process:
