@@ -71,10 +71,10 @@ def check_or_create(path: Path, open_files: Collection[FileId]) -> FileId:
     identity = info.st_dev, info.st_ino
     if identity in open_files:
         raise StoreError(f"--store: {path} is already in use by this process; use another file")
-    if not created:
-        _check_header(path, _read_header(path), has_journal=journal.exists())
     if is_read_only(path):  # Root can open it for writing all the same.
         raise StoreError(f"--store: {path} is read-only; make it writable, or use a copy")
+    if not created:
+        _check_header(path, _read_header(path), has_journal=journal.exists())
     return identity
 
 
