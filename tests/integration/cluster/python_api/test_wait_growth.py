@@ -3,6 +3,7 @@
 import pytest
 
 from kube32_sim import Cluster
+from kube32_sim.cluster.python_api import operations
 
 
 def build_pod(number, script):
@@ -25,7 +26,9 @@ def test_wait_does_not_check_every_pod_at_every_step(cluster, order):
     assert len(checked) < 600  # Checking them all after each pod's end would take 1,800.
 
 
-def test_wait_fails_early_for_a_pod_behind_one_that_is_still_running(cluster):
+def test_wait_fails_early_for_a_pod_behind_one_that_is_still_running(cluster, monkeypatch):
+    # Servers that other tests have left in this process could replace the pod, so the wait would go on.
+    monkeypatch.setattr(operations, "has_concurrent_code", lambda old_threads: False)
     cluster.apply([build_pod(0, "sleep 500"), build_pod(1, "sleep 20; exit 1")])
     started = cluster.now
     with pytest.raises(TimeoutError, match="pod/app-01 has finished as Failed"):
