@@ -98,7 +98,8 @@ def test_client_reaches_a_tls_server_with_a_sqlite_store_before_and_after_a_rest
         with config.new_client_from_config(str(kubeconfig)) as connection:
             created = {"metadata": {"name": "kept"}, "data": {"text": TEXT}}
             client.CoreV1Api(connection).create_namespaced_config_map("default", created)
-        assert b"is in use by another process" in run_command(*serve).stderr
+        assert b"which is still running" in run_command(*serve).stderr
+        assert b"is in use by another process" in run_command(*serve[:-1], f"--kubeconfig={folder / 'other'}").stderr
         server.kill()
         log = server.stderr.read()
     assert [word for word in ("Traceback", "Warning", "ERROR") if word in log] == [], log
