@@ -312,6 +312,7 @@ class Kubelet:
         if await try_call(self._clock, lambda: self._syncer.sync(worker), description):
             entry.backoff = INITIAL_RETRY_DELAY
             self._wait_events.update(key)
+            self._pods.set_aside_if_at_rest(worker)
         else:
             entry.requeue(self._clock.now() + entry.backoff)
             entry.backoff = min(MAX_RETRY_DELAY, entry.backoff * 2)

@@ -85,7 +85,7 @@ class PodManager:
     def requeue_all(self) -> None:
         """Make every pod due, and have its status compared with the stored one."""
         for worker in self._pods:
-            worker.entry.due = 0.0
+            self._pods.make_due(worker)
             worker.entry.outbox.published = None
 
     def on_event(self, event: WatchEvent) -> bool:
@@ -126,7 +126,7 @@ class PodManager:
         worker.set_pod(cached)
         self._platform.on_pod_update(worker, old)
         entry.outbox.unseen_writes = ()
-        entry.due = 0.0
+        self._pods.make_due(worker)
         if is_terminating(pod) and not is_terminating(old):
             self._schedule_poll(worker)
 

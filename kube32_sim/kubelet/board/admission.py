@@ -83,7 +83,7 @@ def _check_pod_limit(context: NodeContext) -> Rejection | None:
     """Return a rejection if the board has as many unfinished pods as it reports room for, counting those that wait."""
     # Read the limit from the Node, because an imported board may have another one, or none.
     limit = parse_amount(get_nested(context.status.node, "status.allocatable.pods"))
-    active = (entry for entry in context.state.pods.values() if entry.is_active)
+    active = (entry for entry in context.state.live_pods.values() if entry.is_active)
     # A board handles deletions first. A deleted pod that holds no resources has nothing to stop, so it does not count.
     count = sum(entry.grant is not None or not entry.cached.terminating for entry in active)
     return build_out_of_resource_rejection("pods", 1, count, limit) if 0 < limit <= count else None

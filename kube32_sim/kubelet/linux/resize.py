@@ -38,7 +38,7 @@ def resize_pod(worker: PodWorker, state: PodState, context: NodeContext, now: fl
     pod = worker.pod
     pending = None
     if is_resize_requested(pod):
-        others = (other for other in context.state.pods.values() if other is not entry and other.grant is not None)
+        others = (other for other in context.state.live_pods.values() if other is not entry and other.grant is not None)
         pending = check_resize(pod, map(_get_allocated_pod, others), context.status.node or {})
         if pending is None or pending != state.pending_resize:
             entry.outbox.events += (build_resize_event(pod, pending),)

@@ -13,7 +13,7 @@ from kube32_sim.kubelet.state.kubelet import PodEntry
 
 def requeue_attached_pods(context: NodeContext) -> None:
     """Make the pods due that were waiting for volumes which the Node now lists as attached."""
-    for entry in context.state.pods.values():
+    for entry in context.state.live_pods.values():
         state = entry.state
         if not entry.volumes or state is None or state.blocked is None or not state.blocked.awaits_attachment:
             continue
@@ -28,7 +28,7 @@ async def report_volumes_in_use(context: NodeContext) -> None:
     node = context.status.node
     if node is None or context.status.is_write_blocked:
         return
-    in_use = _find_new_volumes_in_use(context.state.pods.values(), node)
+    in_use = _find_new_volumes_in_use(context.state.live_pods.values(), node)
     if in_use is None:
         return
     patch = {"status": {"volumesInUse": in_use or None}}

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
+from itertools import count
 
 from kube32_sim.apimachinery.meta import get_labels
 from kube32_sim.apis.core.pod.requests import Amounts
@@ -41,6 +42,7 @@ class PodTable:
         self._wake = wake
         self._node = NodeHandle(runtime, client, host_ip, features, self._wake_pod, self._get_node_labels)
         self._workers: dict[PodKey, PodWorker] = {}
+        self._arrivals = count()
 
     def __iter__(self) -> Iterator[PodWorker]:
         """Iterate over the pods in order of arrival."""
@@ -55,18 +57,30 @@ class PodTable:
 
     def add(self, cached: CachedPod) -> PodWorker:
         """Track a new pod, which is due for a sync at once."""
-        worker = PodWorker(PodEntry(cached), PodRuntime(self._node, cached))
+        worker = PodWorker(PodEntry(cached, next(self._arrivals)), PodRuntime(self._node, cached))
         self._workers[worker.runtime.key] = worker
         self._state.pods[worker.runtime.key] = worker.entry
+        self.make_due(worker)
         return worker
 
     def remove(self, worker: PodWorker) -> None:
         """Forget a pod, end its containers and free all that it holds."""
         del self._workers[worker.runtime.key]
         del self._state.pods[worker.runtime.key]
+        self._state.live_pods.pop(worker.runtime.key, None)
         self.set_grant(worker, None)
         self.release_address(worker)
         worker.runtime.remove()
+
+    def make_due(self, worker: PodWorker) -> None:
+        """Have the next round sync a pod, even if it was at rest."""
+        worker.entry.due = 0.0
+        self._state.live_pods[worker.runtime.key] = worker.entry
+
+    def set_aside_if_at_rest(self, worker: PodWorker) -> None:
+        """Leave a pod that is at rest out of all rounds, until `make_due` is called for it."""
+        if worker.entry.is_at_rest and worker in self:
+            self._state.live_pods.pop(worker.runtime.key, None)
 
     def set_grant(self, worker: PodWorker, grant: ResourceGrant | None) -> None:
         """Replace the resources that a pod holds."""
@@ -89,7 +103,7 @@ class PodTable:
         Only pods whose stored phase is Running can reduce them, because the scheduler accounts for the other pods.
         """
         return self.ledger.compute_allocatable(
-            entry.grant for entry in self._state.pods.values() if entry.grant is not None and entry.cached.running
+            entry.grant for entry in self._state.live_pods.values() if entry.grant is not None and entry.cached.running
         )
 
     def on_node_relabeled(self) -> None:
@@ -105,12 +119,12 @@ class PodTable:
     def _wake_pod(self, runtime: PodRuntime) -> None:
         worker = self._workers.get(runtime.key)
         if worker is not None and worker.runtime is runtime:
-            worker.entry.due = 0.0
+            self.make_due(worker)
             self._wake()
 
     def _wake_pods_that_lack_resources(self, freed_by: PodEntry) -> None:
         """Retry the resizes that are deferred, and the admissions that wait for deleted pods."""
-        for entry in self._state.pods.values():
+        for entry in self._state.live_pods.values():
             pending = None if entry.state is None else entry.state.pending_resize
             is_deferred = pending is not None and pending.reason == RESIZE_DEFERRED and entry is not freed_by
             if is_deferred:

@@ -48,6 +48,7 @@ class PodEntry:
 
     Attributes:
         cached: The latest revision of the pod that the kubelet has seen.
+        arrival: Increases with each pod that the node gets.
         state: None until the pod has been admitted, rejected or restored.
         grant: The node's resources that the pod holds.
         due: The time of the next sync, or None to wait for a change.
@@ -64,6 +65,7 @@ class PodEntry:
     """
 
     cached: CachedPod
+    arrival: int
     state: PodState | None = None
     grant: ResourceGrant | None = None
     outbox: Outbox = field(default_factory=Outbox)
@@ -89,6 +91,12 @@ class PodEntry:
         """Whether the pod has been admitted and has not ended."""
         return self.state is not None and not self.state.is_terminal
 
+    @property
+    def is_at_rest(self) -> bool:
+        """Whether the pod has ended, holds nothing and needs no further sync."""
+        has_ended = self.state is not None and self.state.is_terminal
+        return has_ended and self.due is None and self.grant is None and not self.awaited_deletions
+
     def requeue(self, at: float | None) -> None:
         """Schedule a sync for the time `at`, unless `at` is None or an earlier sync is already scheduled."""
         if at is not None and (self.due is None or at < self.due):
@@ -113,6 +121,7 @@ class KubeletState:
         next_eviction_at: The earliest time at which pressure evicts another pod.
         volumes_retry_at: When a failed report of the volumes in use is repeated.
         pods: In order of arrival.
+        live_pods: Those that are not at rest, in any order. Rounds visit only these, as a Job leaves many others.
         pod_addresses: The pod that holds each address in the node's subnet.
         host_paths: The `hostPath` type of each path that the node has created for a pod.
         repeated_events: The Events of the pods that cannot start yet.
@@ -132,6 +141,7 @@ class KubeletState:
     volumes_retry_at: float | None = None
 
     pods: dict[PodKey, PodEntry] = field(default_factory=dict)
+    live_pods: dict[PodKey, PodEntry] = field(default_factory=dict)
     pod_addresses: dict[str, PodKey] = field(default_factory=dict)
     host_paths: dict[str, str] = field(default_factory=dict)
     repeated_events: dict[PodKey, RepeatedEvents] = field(default_factory=dict)
@@ -144,12 +154,13 @@ class KubeletState:
 
     def list_due_pods(self, now: float) -> list[PodKey]:
         """Return the pods that are due for a sync, in order of arrival."""
-        return [key for key, entry in self.pods.items() if entry.due is not None and entry.due <= now]
+        due = [key for key, entry in self.live_pods.items() if entry.due is not None and entry.due <= now]
+        return sorted(due, key=lambda key: self.pods[key].arrival)
 
     def get_next_deadline(self) -> float:
         """Return the time at which the loop must run next, or infinity. Heartbeats have timers of their own."""
         deadlines = [self.power.boot_done_at or self.power.next_reset_at]
         if self.is_running:
             deadlines += (self.firmware.due, self.disruption_at, self.volumes_retry_at)
-            deadlines += [entry.due for entry in self.pods.values()]
+            deadlines += [entry.due for entry in self.live_pods.values()]
         return min([deadline for deadline in deadlines if deadline is not None], default=inf)

@@ -4,6 +4,7 @@ import pytest
 
 from benchmarks.growth import worker
 from benchmarks.growth.case import Run
+from kube32_sim.kubelet.state.kubelet import KubeletState
 from kube32_sim.storage.objects import StoredObject
 
 
@@ -19,3 +20,14 @@ def test_reads_grow_linearly(name, monkeypatch):
         worker.CASES[name].function(Run(size))
         counts.append(len(reads))
     assert counts[1] < 5 * counts[0]
+
+
+@pytest.mark.parametrize("name", ["job-kube32", "job-kubernetes"])
+def test_a_kubelet_does_not_visit_finished_pods(name, monkeypatch):
+    visited = []
+    original = KubeletState.list_due_pods
+    monkeypatch.setattr(
+        KubeletState, "list_due_pods", lambda state, now: visited.append(len(state.live_pods)) or original(state, now)
+    )
+    worker.CASES[name].function(Run(40))
+    assert 0 < max(visited) <= 10  # The Job's parallelism is 5.
