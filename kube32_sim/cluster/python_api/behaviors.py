@@ -175,10 +175,10 @@ def _check_value(value: Any, declared: Any, path: str, example: object = None) -
     yield f"{path} must be {expected}{such_as}, not {type(value).__name__}"
 
 
-def choose_name(existing: Iterable[str]) -> str:
+def choose_name(sorted_names: Iterable[str]) -> str:
     """Return a name that sorts before the names generated earlier, so that the newest behavior takes precedence."""
-    numbers = [int(match[1]) for name in existing if (match := GENERATED_NAME.fullmatch(name))]
-    return f"behavior-{min(numbers, default=1_000_000) - 1:06}"
+    numbers = (int(match[1]) for name in sorted_names if (match := GENERATED_NAME.fullmatch(name)))
+    return f"behavior-{next(numbers, 1_000_000) - 1:06}"
 
 
 def suggest_image_pattern(match: Mapping[str, str], images: Sequence[str]) -> str | None:

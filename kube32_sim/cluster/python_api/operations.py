@@ -37,7 +37,7 @@ from kube32_sim.apiserver.endpoints.patch import Patcher
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.apiserver.registry import logs
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
-from kube32_sim.client import CONTAINER_BEHAVIORS, PATCHES, PODS
+from kube32_sim.client import PATCHES, PODS
 from kube32_sim.client.manifests import Manifests, load_objects
 from kube32_sim.client.models import Model, check_finite_numbers, convert_models, is_model
 from kube32_sim.client.references import (
@@ -621,7 +621,8 @@ class ClusterOperations:
             TypeError: An argument or one of its keys is unknown, or a value has the wrong type.
             ApiError: A value is invalid. The message names the field of the ContainerBehavior.
         """
-        name = name or choose_name(obj["metadata"]["name"] for obj in await self.list(CONTAINER_BEHAVIORS.plural))
+        await self.engine.registry.store.catch_up()  # Another server of this store may have just taken a name.
+        name = name or choose_name(behavior.name for behavior in self.engine.runtime.behaviors)
         with self.ineffective_calls.track_behavior(name):
             return await self._apply(build_behavior(name, fields), "")
 

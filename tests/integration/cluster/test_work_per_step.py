@@ -4,6 +4,7 @@ import pytest
 
 from benchmarks.growth import worker
 from benchmarks.growth.case import Run
+from kube32_sim.apis.sim.container_behaviors import ContainerBehavior
 from kube32_sim.kubelet.state.kubelet import KubeletState
 from kube32_sim.storage.objects import StoredObject
 
@@ -31,3 +32,11 @@ def test_a_kubelet_does_not_visit_finished_pods(name, monkeypatch):
     )
     worker.CASES[name].function(Run(40))
     assert 0 < max(visited) <= 10  # The Job's parallelism is 5.
+
+
+def test_a_pod_does_not_try_the_behaviors_of_other_nodes(monkeypatch):
+    results = []
+    original = ContainerBehavior.matches
+    monkeypatch.setattr(ContainerBehavior, "matches", lambda *args: results.append(original(*args)) or results[-1])
+    worker.CASES["behavior-by-node"].function(Run(10))
+    assert set(results) == {True}
