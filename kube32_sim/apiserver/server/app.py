@@ -93,6 +93,7 @@ class _LimitEnforcingServer(web.Server):
             # A request fails if it is sent just as its idle connection closes. On the shared clock, a round timeout
             # would end at the same moment as a program's sleep of that length.
             "keepalive_timeout": 3637.5,
+            "tcp_keepalive": False,  # `configure_keepalive` enables it once for all connections
             "auto_decompress": False,  # upstream ignores the Content-Encoding of requests
             "max_line_size": url,
             "max_field_size": headers + (url == headers),  # the limits must differ to distinguish a 414 from a 431

@@ -108,6 +108,7 @@ class Connection(web.RequestHandler):
 
     def connection_lost(self, exc: BaseException | None) -> None:
         self.has_ended = True
+        self._body = None  # It refers back to this connection, so only the garbage collector could free them.
         self._connections.count -= 1
         self._connections.awaiting_headers.pop(self, None)
         super().connection_lost(exc)
@@ -247,8 +248,9 @@ def _build_too_large_error(code: int, subject: str, maximum: int, limit_field: s
 
 
 def configure_keepalive(sockets: Iterable[socket.socket]) -> None:
-    """Set the TCP keepalive options that this platform supports on the listening sockets."""
+    """Enable TCP keepalive on listening sockets, with the options that this platform has. Connections inherit it."""
     for listener in sockets:
+        listener.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
         for name, value in KEEPALIVE_OPTIONS:
             if hasattr(socket, name):
                 with suppress(OSError):  # Python may define an option that the running system refuses.
