@@ -212,9 +212,12 @@ class ResourceTable:
             self._removed[resource_type.group_resource] = _strip_schema(resource_type)
         self._mark_changed()
 
-    def create_cache(self) -> dict[Any, Any]:
-        """Return a dict for values derived from resource types. It is emptied whenever the table changes."""
-        self._caches.append({})
+    def create_cache(self, limit: int | None = None) -> dict[Any, Any]:
+        """Return a dict for values derived from resource types. It is emptied whenever the table changes.
+
+        Set a `limit` on its entries if clients choose the keys.
+        """
+        self._caches.append({} if limit is None else BoundedDict(limit))
         return self._caches[-1]
 
     def _mark_changed(self) -> None:

@@ -34,8 +34,8 @@ class BoundedDict(OrderedDict[K, T]):
 class _ResultCache(BoundedDict[str, T]):
     """The results of a function by argument, computed on first access."""
 
-    def __init__(self, function: Callable[[str], T]) -> None:
-        super().__init__(MAX_ENTRIES)
+    def __init__(self, function: Callable[[str], T], limit: int) -> None:
+        super().__init__(limit)
         self._function = function
 
     def __missing__(self, text: str) -> T:
@@ -45,12 +45,12 @@ class _ResultCache(BoundedDict[str, T]):
         return result
 
 
-def memoize_short_strings(function: Callable[[str], T]) -> Callable[[str], T]:
+def memoize_short_strings(function: Callable[[str], T], limit: int = MAX_ENTRIES) -> Callable[[str], T]:
     """Cache a pure function of one string. Callers share the results and must not modify them.
 
     Unlike `functools.lru_cache`, this does not retain long arguments, with which a client could fill the memory.
     """
-    return _ResultCache(function).__getitem__
+    return _ResultCache(function, limit).__getitem__
 
 
 class ContentCache:

@@ -20,6 +20,7 @@ from kube32_sim.apimachinery.serializer.field_validation import STRICT
 from kube32_sim.apimachinery.serializer.negotiation import NegotiatedFormat
 from kube32_sim.apimachinery.tables import parse_include_policy
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.caches import MAX_ENTRIES, MAX_KEY_LENGTH
 from kube32_sim.apimachinery.util.offload import LARGE_INPUT_BYTES, run_step
 from kube32_sim.apis import conversion
 from kube32_sim.apis.printers import get_columns
@@ -49,9 +50,11 @@ from kube32_sim.apiserver.registry.lists import build_selection, convert_page, c
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.tokens import BearerTokenAuthenticator
 from kube32_sim.storage.interface import CompactedError, StoreUnavailableError
-from kube32_sim.storage.watch import WatchBroadcaster
+from kube32_sim.storage.watch import Selection, WatchBroadcaster
 
 READ_VERBS = frozenset(("get", "list", "watch"))
+
+_ListCriteria = tuple[options.ListOptions, Selection]
 
 
 def _check_patch_type(context: RequestContext) -> None:
@@ -81,6 +84,7 @@ class ResourceHandler:
         self._commands = commands
         self._remote_command_handler = RemoteCommandHandler(registry, broadcaster, streams, commands)
         self._node_storage_handler = NodeStorageHandler(registry)
+        self._list_criteria: dict[tuple[ResourceType, str], _ListCriteria] = registry.table.create_cache(MAX_ENTRIES)
         self._verbs: dict[str, Callable[[RequestContext], Awaitable[web.StreamResponse]]] = {
             "get": self._get,
             "list": self._list,
@@ -210,14 +214,25 @@ class ResourceHandler:
             return web.Response(body=body, headers=CIMultiDict(JSON_HEADERS))
         return self._respond(context.accepted, body)
 
+    def _parse_list_criteria(self, context: RequestContext) -> _ListCriteria:
+        """Return what a list or deletecollection selects. Results are cached, because boards poll the same URL."""
+        resource_type = context.resource_type
+        url = context.request.rel_url.raw_path_qs
+        criteria = self._list_criteria.get((resource_type, url))
+        if criteria is None:
+            opts = options.parse_list_options(context.query, resource_type)
+            criteria = opts, build_selection(resource_type, context.info.namespace, opts.labels, opts.fields)
+            if len(url) <= MAX_KEY_LENGTH:
+                self._list_criteria[resource_type, url] = criteria
+        return criteria
+
     async def _list(self, context: RequestContext) -> web.StreamResponse:
-        opts = options.parse_list_options(context.query, context.resource_type)
+        opts, selection = self._parse_list_criteria(context)
         response_format = self._select_format(context, is_list=True)
         version = opts.resource_version
         await self._registry.wait_for_revision(version)
         exact = opts.match == "Exact" or (version and opts.limit and not opts.match)
         context.stale_reason = await self._registry.ensure_fresh(context.resource_type) or context.stale_reason
-        selection = build_selection(context.resource_type, context.info.namespace, opts.labels, opts.fields)
         if not context.resource_type.is_stored:
             page = await self._registry.virtual.list_page(context.resource_type, selection, opts.continue_)
             return self._respond(context.accepted, response_format.encode_list(context.resource_type, page))
@@ -425,10 +440,9 @@ class ResourceHandler:
 
     async def _delete_collection(self, context: RequestContext) -> web.StreamResponse:
         resource_type = context.resource_type
-        list_options = options.parse_list_options(context.query, resource_type)
+        list_options, selection = self._parse_list_criteria(context)
         opts = await self._read_delete_options(context)
         response_format = self._select_format(context, is_list=True)
-        selection = build_selection(resource_type, context.info.namespace, list_options.labels, list_options.fields)
         await self._registry.store.wait_until_writable()  # A load may have started while the body was read.
         page = list_page(
             self._registry.store,

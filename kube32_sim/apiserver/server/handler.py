@@ -67,6 +67,8 @@ from kube32_sim.storage.watch import WatchBroadcaster
 
 log = logging.getLogger(__name__)
 
+MAX_CACHED_REQUEST_LINES = 4096  # A kubelet script repeats four, and one server can keep about 1,000 scripts Ready.
+
 
 def _log_internal_error(request: web.BaseRequest) -> None:
     """Log the exception that is being handled, with its traceback.
@@ -92,7 +94,7 @@ class _RequestInfoHolder:
         self.is_routed = False
 
 
-@memoize_short_strings
+@partial(memoize_short_strings, limit=MAX_CACHED_REQUEST_LINES)
 def _parse_request_line(line: str) -> tuple[str, Query, RequestInfo, AuthorizationAttributes]:
     """Parse `METHOD TARGET` into the raw path, the query, the request info and the authorization attributes."""
     method, _, target = line.partition(" ")
