@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from functools import cache
+from itertools import filterfalse
 from typing import NamedTuple, Protocol
 
 from kube32_sim.apimachinery.group_resources import (
@@ -45,16 +46,18 @@ from kube32_sim.apimachinery.types import JsonObject
 # A write never takes ownership of fields that the server sets or that the endpoint ignores. Upstream calls the latter
 # "reset fields": usually the status on the main resource, and the spec on the status subresource.
 
-SERVER_SET_METADATA = (
-    "name",
-    "namespace",
-    "creationTimestamp",
-    "selfLink",
-    "uid",
-    "clusterName",
-    "generation",
-    "managedFields",
-    "resourceVersion",
+SERVER_SET_METADATA = frozenset(
+    (
+        "name",
+        "namespace",
+        "creationTimestamp",
+        "selfLink",
+        "uid",
+        "clusterName",
+        "generation",
+        "managedFields",
+        "resourceVersion",
+    )
 )
 STRIPPED_FIELDS: FieldSet = {
     build_field_element("apiVersion"): {},
@@ -190,8 +193,20 @@ class ManagedWrite:
             return None
         if version != self.version:
             old, new = (self.versions.convert(obj, self.version, version) for obj in (old, new))
-        changed, removed = compare_values(shape, old, new)
+        changed, removed = compare_values(shape, _strip_server_set_metadata(old), _strip_server_set_metadata(new))
         return self.field_filter.apply(changed), self.field_filter.apply(removed)
+
+
+def _strip_server_set_metadata(obj: JsonObject) -> JsonObject:
+    """Return a shallow copy without the metadata that nobody owns.
+
+    Clients omit or reorder those fields, which would make the metadata of nearly every PUT look changed.
+    """
+    metadata = obj.get("metadata")
+    if not metadata:
+        return obj
+    owned = {name: metadata[name] for name in filterfalse(SERVER_SET_METADATA.__contains__, metadata)}
+    return {**obj, "metadata": owned}
 
 
 VersionDiffs = dict[str, tuple[FieldSet, FieldSet] | None]
