@@ -175,9 +175,10 @@ def build_set_from_path(path: Path) -> FieldSet:
 
 def sort_field_set(fields: FieldSet) -> FieldSet:
     """Return a copy of the set in FieldsV1 serialization order."""
-    result = dict.fromkeys(_sort_elements(fields), EMPTY_SET)
-    for element in filter(fields.__getitem__, fields):  # Most elements have no children.
-        result[element] = sort_field_set(fields[element])
+    result = {}
+    for element in _sort_elements(fields):
+        node = fields[element]
+        result[element] = sort_field_set(node) if node else node
     return result
 
 
