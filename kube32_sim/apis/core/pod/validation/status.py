@@ -25,7 +25,9 @@ from kube32_sim.apis.ip_validation import get_ip_warnings, is_dual_stack, valida
 from kube32_sim.apis.validation import record_unique, validate_format, validate_immutable, validate_required
 
 _SYSTEM_CONDITIONS = ("PodScheduled", "Ready", "Initialized")
-_STATUS_FIELDS = ("containerStatuses", "initContainerStatuses", "ephemeralContainerStatuses")
+_EPHEMERAL_STATUSES = "ephemeralContainerStatuses"
+_SPEC_FIELDS = {"containerStatuses": "containers", "initContainerStatuses": "initContainers", _EPHEMERAL_STATUSES: ""}
+"""The containers of each list of statuses. An ephemeral container never restarts and has no resources to look up."""
 _CONTAINER_FIELDS = ("containers", "initContainers")
 _HEALTH_STATES = ("Healthy", "Unhealthy", "Unknown")
 
@@ -50,27 +52,21 @@ def validate_pod_status(new: JsonObject, old: JsonObject) -> list[FieldError]:
             errors.append(forbidden_field("status.nominatedNodeName", reason))
     errors += _validate_generation(status, "status")
     errors += validate_immutable(status.get("qosClass", ""), old_status.get("qosClass", ""), "status.qosClass")
-    if not can_restart_all_containers(spec):
-        for field, spec_field in zip(_STATUS_FIELDS[:2], _CONTAINER_FIELDS, strict=True):
-            errors += _validate_transitions(status, old_status, field, spec, spec_field)
-    errors += _validate_transitions(status, old_status, _STATUS_FIELDS[2], spec, "")
-    errors += _validate_claims(status.get("resourceClaimStatuses") or (), spec)
+    reported = list(filter(status.get, _SPEC_FIELDS))
+    for field in filter(old_status.get, reported):
+        if field == _EPHEMERAL_STATUSES or not can_restart_all_containers(spec):
+            errors += _validate_transitions(status, old_status, field, spec)
+    if claims := status.get("resourceClaimStatuses"):
+        errors += _validate_claims(claims, spec)
     if (claim := status.get("extendedResourceClaimStatus")) is not None:
         errors += _validate_extended_resource_claim(claim, spec)
     errors += _validate_addresses(status.get("podIPs") or (), old_status.get("podIPs") or (), "status.podIPs")
     errors += _validate_host_addresses(status, old_status)
-    for field in _STATUS_FIELDS:
-        errors += _validate_container_users(status.get(field) or (), spec, f"status.{field}")
-    for field, spec_field in zip(_STATUS_FIELDS[:2], _CONTAINER_FIELDS, strict=True):
-        errors += _validate_allocated_resources(status.get(field) or (), spec.get(spec_field) or (), f"status.{field}")
-    return errors + [
-        forbidden_field(f"status.{_STATUS_FIELDS[2]}[{index}].allocatedResourcesStatus", _NO_ALLOCATION_MSG)
-        for index, item in enumerate(status.get(_STATUS_FIELDS[2]) or ())
-        if item.get("allocatedResourcesStatus")
-    ]
-
-
-_NO_ALLOCATION_MSG = "must not be specified in container status"
+    for field in reported:
+        errors += _validate_container_users(status[field], spec, f"status.{field}")
+    for field in reported:
+        errors += _validate_allocated_resources(status[field], spec, field)
+    return errors
 
 
 def get_pod_status_warnings(pod: JsonObject) -> list[str]:
@@ -90,16 +86,14 @@ def _validate_generation(reported: JsonObject, path: str) -> list[FieldError]:
     return [invalid_value(f"{path}.observedGeneration", generation, "must be a non-negative integer")]
 
 
-def _validate_transitions(
-    new: JsonObject, old: JsonObject, field: str, spec: JsonObject, spec_field: str
-) -> list[FieldError]:
+def _validate_transitions(new: JsonObject, old: JsonObject, field: str, spec: JsonObject) -> list[FieldError]:
     """Reject status changes that take a non-restartable container out of the terminated state."""
     containers: dict[str, JsonObject] = {}
-    for item in spec.get(spec_field) or ():
+    for item in spec.get(_SPEC_FIELDS[field]) or ():
         containers.setdefault(item.get("name", ""), item)
-    running = {item.get("name", "") for item in new.get(field) or () if "terminated" not in (item.get("state") or {})}
+    running = {item.get("name", "") for item in new[field] if "terminated" not in (item.get("state") or {})}
     errors: list[FieldError] = []
-    for index, status in enumerate(old.get(field) or ()):
+    for index, status in enumerate(old[field]):
         terminated = (status.get("state") or {}).get("terminated")
         name = status.get("name", "")
         if terminated is None or name not in running:
@@ -235,16 +229,21 @@ def _iter_ids(user: JsonObject, path: str) -> Iterator[tuple[str, int]]:
         yield f"{path}.supplementalGroups[{index}]", group
 
 
-def _validate_allocated_resources(
-    statuses: Sequence[JsonObject], containers: Sequence[JsonObject], path: str
-) -> list[FieldError]:
+def _validate_allocated_resources(statuses: Sequence[JsonObject], spec: JsonObject, field: str) -> list[FieldError]:
     """Validate each container's `allocatedResourcesStatus` against its requests and claims."""
-    by_name = {container.get("name", ""): container for container in containers}
+    by_name = {container.get("name", ""): container for container in spec.get(_SPEC_FIELDS[field]) or ()}
     errors: list[FieldError] = []
     for index, status in enumerate(statuses):
+        resources = status.get("allocatedResourcesStatus")
+        if not resources:
+            continue
+        path = f"status.{field}[{index}].allocatedResourcesStatus"
+        if field == _EPHEMERAL_STATUSES:
+            errors.append(forbidden_field(path, "must not be specified in container status"))
+            continue
         container = by_name.get(status.get("name", ""))
-        for number, resource in enumerate(status.get("allocatedResourcesStatus") or ()):
-            subpath = f"{path}[{index}].allocatedResourcesStatus[{number}]"
+        for number, resource in enumerate(resources):
+            subpath = f"{path}[{number}]"
             if container is not None:
                 errors += _validate_resource_is_requested(resource.get("name", ""), container, f"{subpath}.name")
             errors += _validate_resource_health(resource.get("resources") or (), f"{subpath}.resources")
