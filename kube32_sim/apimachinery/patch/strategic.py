@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Hashable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cache
-from operator import itemgetter
+from operator import itemgetter, methodcaller
 from typing import Any
 
 from kube32_sim.apimachinery import schema
@@ -75,6 +75,8 @@ RETAIN_KEYS = "$retainKeys"
 DELETE_PREFIX = "$deleteFromPrimitiveList"
 ORDER_PREFIX = "$setElementOrder"
 
+_is_directive = methodcaller("startswith", "$")
+
 BAD_DELETE_LIST_MSG = "invalid patch format of primitive list"
 BAD_RETAIN_KEYS_MSG = "invalid patch format of retainKeys"
 BAD_ORDER_LIST_MSG = "invalid patch format of setElementOrder list"
@@ -97,6 +99,7 @@ class PatchMeta:
 
 
 _UNKNOWN = PatchMeta()
+_COLLECTIONS = (dict, list)
 
 
 @cache
@@ -139,7 +142,7 @@ def _merge_map(original: JsonObject, patch: JsonObject, key: str) -> JsonObject:
         return _apply_map_directive(patch)
     result = original.copy()
     remaining = patch
-    if any(name.startswith("$") for name in patch):
+    if any(map(_is_directive, patch)):
         remaining = patch.copy()
         if RETAIN_KEYS in remaining:
             _apply_retain_keys(result, remaining)
@@ -150,8 +153,10 @@ def _merge_map(original: JsonObject, patch: JsonObject, key: str) -> JsonObject:
             result.pop(_parse_directive_list_name(name, DELETE_PREFIX, BAD_DELETE_LIST_MSG) or name, None)
         elif name.startswith(DELETE_PREFIX):
             _apply_delete_from_list(result, name, value)
+        elif isinstance(value, _COLLECTIONS):
+            _merge_collection(result, name, value, metas.get(name, _UNKNOWN))
         else:
-            _merge_field(result, name, value, metas.get(name, _UNKNOWN))
+            result[name] = value
     return result
 
 
@@ -203,14 +208,12 @@ def _apply_delete_from_list(result: JsonObject, name: str, value: Any) -> None:
     )
 
 
-def _merge_field(result: JsonObject, name: str, value: Any, meta: PatchMeta) -> None:
+def _merge_collection(result: JsonObject, name: str, value: Any, meta: PatchMeta) -> None:
     current = result.get(name)
     if isinstance(current, dict) and isinstance(value, dict):
         result[name] = value if meta.replace else _merge_map(current, value, meta.key)
     elif isinstance(current, list) and isinstance(value, list):
         result[name] = merge_list(current, value, meta)
-    elif current is not None and not isinstance(value, dict | list):
-        result[name] = value
     else:
         keep, value = strip_directives(_strip_nulls(value))
         if keep:
