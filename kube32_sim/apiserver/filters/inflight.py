@@ -133,7 +133,7 @@ class DeadlineTracker:
     def start(self, request: web.BaseRequest, seconds: float = 0.0) -> Deadline:
         """Start a request's deadline. A nonzero `seconds` shortens the server's timeout but cannot extend it."""
         loop = asyncio.get_running_loop()
-        deadline = Deadline(request, asyncio.current_task(), loop.time() + self.seconds)
+        deadline = Deadline(request, asyncio.current_task(loop), loop.time() + self.seconds)
         self._in_flight[deadline] = None
         if not self._check_scheduled:
             self._schedule_check(loop)

@@ -13,6 +13,7 @@ its own task, so a silent client delays nobody.
 
 from __future__ import annotations
 
+import _socket
 import asyncio
 import errno
 import logging
@@ -44,6 +45,14 @@ _OUT_OF_FILES_MESSAGE = (
     "too many open files: new connections will fail or wait until others close; "
     "raise the limit with `ulimit -n`, and restart the server"
 )
+
+
+class _AcceptedSocket(Socket):  # type: ignore[valid-type,misc]
+    """A socket whose family and type are plain integers. The event loop reads them, and making enums is slow."""
+
+    __slots__ = ()
+    family = _socket.socket.family
+    type = _socket.socket.type
 
 
 class Acceptor:
@@ -138,7 +147,7 @@ class Acceptor:
                 return
             except ConnectionError:  # The client has already left.
                 continue
-            self._serve(Socket(family, socket.SOCK_STREAM, listener.proto, descriptor))
+            self._serve(_AcceptedSocket(family, socket.SOCK_STREAM, listener.proto, descriptor))
 
     async def _retry_later(self, listener: socket.socket, error: OSError) -> None:
         if error.errno in (errno.EMFILE, errno.ENFILE):

@@ -41,6 +41,7 @@ def build_request_factory(handler: ApiHandler, clock: Clock, max_body_bytes: int
     The Date header carries the cluster's time, because boards have no clock and set theirs from it.
     """
     client_max_size = max_body_bytes + BODY_LIMIT_MARGIN
+    loop = asyncio.get_running_loop()
 
     class HeaderAddingWriter(StreamWriter):
         request: RawRequestMessage
@@ -48,10 +49,11 @@ def build_request_factory(handler: ApiHandler, clock: Clock, max_body_bytes: int
         async def write_headers(self, status_line: str, headers: CIMultiDict[str]) -> None:
             headers[hdrs.DATE] = format_http_date(int(clock.now()))
             add_security_headers(headers)
-            if hdrs.WARNING in headers and handler.warning_log is not None:
-                log_sent_warnings(handler.warning_log, self.request, headers.getall(hdrs.WARNING))
-            if hdrs.WARNING in headers and handler.observer is not None:
-                handler.observer.note_sent_warnings(self, headers.getall(hdrs.WARNING))
+            if hdrs.WARNING in headers:
+                if handler.warning_log is not None:
+                    log_sent_warnings(handler.warning_log, self.request, headers.getall(hdrs.WARNING))
+                if handler.observer is not None:
+                    handler.observer.note_sent_warnings(self, headers.getall(hdrs.WARNING))
             if hdrs.TRANSFER_ENCODING in headers:
                 # kube32 sends chunks even to an HTTP/1.0 client, and `--strict` imitates that. aiohttp would refuse.
                 status_line = status_line.replace("HTTP/1.0", "HTTP/1.1", 1)
@@ -66,7 +68,6 @@ def build_request_factory(handler: ApiHandler, clock: Clock, max_body_bytes: int
         task: asyncio.Task[None],
     ) -> web.BaseRequest:
         connection.on_request_started(body)
-        loop = asyncio.get_running_loop()
         writer = HeaderAddingWriter(connection, loop)
         writer.request = message
         request_type = web.BaseRequest if handler.observer is None else BufferedRequest
@@ -88,6 +89,7 @@ class _LimitEnforcingServer(web.Server):
         url = limits.max_url_bytes
         headers = limits.max_header_bytes
         self._settings: dict[str, Any] = {
+            "loop": asyncio.get_running_loop(),
             "access_log": None,
             "logger": _connection_log,
             # A request fails if it is sent just as its idle connection closes. On the shared clock, a round timeout
@@ -101,7 +103,7 @@ class _LimitEnforcingServer(web.Server):
         }
 
     def __call__(self) -> Connection:
-        return Connection(self, self._tracker, loop=asyncio.get_running_loop(), **self._settings)
+        return Connection(self, self._tracker, **self._settings)
 
 
 class ApiServer:

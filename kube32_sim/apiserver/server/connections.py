@@ -44,27 +44,26 @@ class ConnectionTracker:
         self.count = 0
         self.awaiting_headers: dict[Connection, float] = {}  # event loop start times, oldest first
         self._check_scheduled = False
+        self._loop = asyncio.get_running_loop()
 
     def expect_headers(self, connection: Connection) -> None:
-        loop = asyncio.get_running_loop()
-        self.awaiting_headers[connection] = loop.time()
+        self.awaiting_headers[connection] = self._loop.time()
         if not self._check_scheduled:
-            self._schedule_check(loop)
+            self._schedule_check()
 
-    def _schedule_check(self, loop: asyncio.AbstractEventLoop) -> None:
+    def _schedule_check(self) -> None:
         self._check_scheduled = True
-        loop.call_later(min(CHECK_INTERVAL, self.limits.read_header_timeout / 4), self._check_header_timeouts)
+        self._loop.call_later(min(CHECK_INTERVAL, self.limits.read_header_timeout / 4), self._check_header_timeouts)
 
     def _check_header_timeouts(self) -> None:
         self._check_scheduled = False
-        loop = asyncio.get_running_loop()
-        cutoff = loop.time() - self.limits.read_header_timeout
+        cutoff = self._loop.time() - self.limits.read_header_timeout
         for connection, started in tuple(self.awaiting_headers.items()):
             if started > cutoff:
                 break
             connection.on_header_timeout()
         if self.awaiting_headers:
-            self._schedule_check(loop)
+            self._schedule_check()
 
 
 class Connection(web.RequestHandler):
