@@ -406,7 +406,7 @@ class MemoryStore:
         return [later for _, writes in noted if (later := writes.select_after(written_at)).number]
 
     def check_history(self, revision: int, group_resource: GroupResource | None) -> None:
-        if self.is_foreign(revision):
+        if revision != self.revision and self.is_foreign(revision):
             raise CompactedError(revision, self.revision)
         if revision >= self.revision:
             return

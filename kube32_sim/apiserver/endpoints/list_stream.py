@@ -67,13 +67,12 @@ async def send_list(
     page: Page,
 ) -> web.StreamResponse:
     """Return the response to a list request. A large list is streamed with `headers` before this returns."""
-    pretty = accepted.encoding == "json" and wants_pretty(request)
     eager = len(page.items) <= MAX_EAGER_ITEMS
     if eager and isinstance(response_format, JsonFormat) and accepted.encoding == "json":
         parts = response_format.encode_list_parts(resource_type, page)
         if compute_joined_size(parts) < STREAMING_THRESHOLD:
             return build_response(b",".join(parts))
-        if not pretty and not accepts_gzip(request):
+        if not wants_pretty(request) and not accepts_gzip(request):
             return await _send_json(request, headers, parts)
     sizes = [stored.json_size for stored in page.items]
     if eager and sum(sizes) < STREAMING_THRESHOLD:
@@ -84,6 +83,7 @@ async def send_list(
     if item_size >= LARGE_INPUT_BYTES:
         # Formatting an item uses the store's caches, so only its transcoding can be offloaded.
         lazy_list = lazy_list._replace(items=iter(run_on_event_loop(partial(next, iter(lazy_list.items), b"")), b""))
+    pretty = accepted.encoding == "json" and wants_pretty(request)
     return await _send_lazy_list(request, headers, lazy_list, "pretty" if pretty else accepted.encoding, item_size)
 
 

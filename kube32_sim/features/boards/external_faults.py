@@ -13,6 +13,7 @@ from kube32_sim.apimachinery.meta import get_annotations, get_nested
 from kube32_sim.apimachinery.paths import Endpoint, RequestTarget
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.caches import memoize_short_strings
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, find_fault_obstacle, has_simulated_kubelet
 from kube32_sim.apis.sim.annotations import FAULT, FAULT_PERIOD, get_node_fault, parse_fault
 from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext, read_body
@@ -126,8 +127,9 @@ async def get_object_name(context: RequestContext) -> str:
 
 async def find_lease_sender(store: Store, context: RequestContext) -> str:
     """Return the node whose Lease a request writes, or ""."""
-    is_write = context.info.namespace == LEASE_NAMESPACE and context.info.verb in ("create", "update", "patch")
-    return await get_object_name(context) if is_write else ""
+    info = context.info
+    is_write = info.namespace == LEASE_NAMESPACE and info.verb in ("create", "update", "patch")
+    return (info.name or await get_object_name(context)) if is_write else ""
 
 
 async def is_renewal(context: RequestContext) -> bool:
@@ -159,7 +161,12 @@ async def _find_pod_sender(store: Store, context: RequestContext) -> str:
 
 
 def _get_selected_node(context: RequestContext) -> str:
-    terms = context.query.get("fieldSelector", ("",))[0].split(",")
+    return _find_node_name(context.query.get("fieldSelector", ("",))[0])
+
+
+@memoize_short_strings
+def _find_node_name(field_selector: str) -> str:
+    terms = field_selector.split(",")
     return next((term.rpartition("=")[2] for term in terms if term.startswith("spec.nodeName=")), "")
 
 

@@ -40,11 +40,13 @@ class LeaseWarningHook(KindHook):
     async def commit(self, write: Write) -> None:
         if write.request.namespace != LEASE_NAMESPACE:
             return
-        old, new = (get_nested(lease, "spec.renewTime") for lease in (write.old, write.obj))
+        name = get_name(write.obj)
+        old = get_nested(write.old, "spec.renewTime")
+        new = get_nested(write.obj, "spec.renewTime")
         # While the cluster's clock stands still, the time that the server fills in cannot change.
         if write.old and write.request.resource_type.lenient and old == new != format_rfc3339_micro(self._clock.now()):
-            self._warn_about_repeat(write, get_name(write.obj))
-        self._warn_if_unknown(write, get_name(write.obj))
+            self._warn_about_repeat(write, name)
+        self._warn_if_unknown(write, name)
 
     def _warn_about_repeat(self, write: Write, name: str) -> None:
         warning = (

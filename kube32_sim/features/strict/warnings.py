@@ -168,7 +168,7 @@ def _find_differences(context: RequestContext, data: bytes, result: bytes, rules
             ignored = _describe_ignored_fields(group_resource, body, result, rules)
     if error is None and data:
         error = _check_stored_size(group_resource, result)
-    return ignored._replace(messages=_describe_rejection(error) + ignored.messages)
+    return ignored if error is None else ignored._replace(messages=_describe_rejection(error) + ignored.messages)
 
 
 def _describe_ignored_fields(
