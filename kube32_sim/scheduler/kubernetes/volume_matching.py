@@ -34,6 +34,12 @@ def find_matching_volumes(volumes: Iterable[JsonObject], claim: JsonObject) -> l
     return sorted(matching, key=lambda volume: (_get_capacity_bytes(volume), volume["metadata"]["name"]))
 
 
+def get_reserving_name(volume: JsonObject) -> str:
+    """Return the name of the claim for which a volume is reserved, or "". Claims with other names can skip it."""
+    reference = volume.get("spec", {}).get("claimRef")
+    return reference.get("name", "") if reference else ""
+
+
 def find_mismatch(volume: JsonObject, claim: JsonObject, *, reserved: bool = False) -> str:
     """Return why a volume cannot satisfy a claim, or "". `reserved` skips the class and access mode checks."""
     spec = volume.get("spec") or {}

@@ -39,6 +39,7 @@ from kube32_sim.scheduler.kubernetes.volume_matching import (
     find_matching_volumes,
     find_mismatch,
     get_access_modes,
+    get_reserving_name,
     is_accessible,
     refers_to,
 )
@@ -140,7 +141,8 @@ class ScheduledPodVolumeBinder(PersistentVolumeBinder):
 
 
 def _list_reserved_volume_keys(claim: JsonObject, lister: Lister) -> list[str]:
-    reserved = (item for item in lister.list(VOLUMES) if refers_to(item["spec"].get("claimRef", {}), claim))
+    candidates = _list_candidates(claim, lister)
+    reserved = (item for item in candidates if refers_to(item["spec"].get("claimRef", {}), claim))
     return [_get_reference_key(volume["metadata"]) for volume in reserved]
 
 
@@ -163,7 +165,7 @@ def _sync_unbound_claim(
             return True
         return node is not None and is_accessible(volume, node)
 
-    volumes = list(filter(can_bind, find_matching_volumes(lister.list(VOLUMES), claim)))
+    volumes = list(filter(can_bind, find_matching_volumes(_list_candidates(claim, lister), claim)))
     # An empty storageClassName asks for no class. Only an unset one gets the default.
     classless = "storageClassName" not in claim["spec"] and BETA_STORAGE_CLASS_ANNOTATION not in annotations
     if volumes:
@@ -230,6 +232,13 @@ def _sync_bound_claim(claim: JsonObject, lister: Lister) -> Iterator[Action]:
             reason = "ClaimMisbound"
             message = "Two claims are bound to the same volume, this one is bound incorrectly"
         yield _build_event(claim, "Warning", reason, message)
+
+
+def _list_candidates(claim: JsonObject, lister: Lister) -> Sequence[JsonObject]:
+    """Return the volumes other than those that are reserved for a claim with another name."""
+    names = ("", get_name(claim))
+    volumes = lister.select(VOLUMES, "")
+    return lister.decode(stored for stored in volumes if stored.summarize(get_reserving_name) in names)
 
 
 def _plan_binding(volume: JsonObject, claim: JsonObject) -> Iterator[Action]:

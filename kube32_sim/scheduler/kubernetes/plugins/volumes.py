@@ -20,6 +20,7 @@ from kube32_sim.scheduler.kubernetes.volume_matching import (
     build_topology_terms,
     find_matching_volumes,
     get_requested_bytes,
+    get_reserving_name,
     is_fully_bound,
 )
 
@@ -163,7 +164,9 @@ def _iter_binding_options(cycle: SchedulingCycle) -> Iterator[tuple[JsonObject, 
     for claim in sorted(unmatched, key=get_requested_bytes):
         remaining = cycle.snapshot.select_all_nodes()
         options = {}
-        volumes = cycle.snapshot.cache.get_objects("PersistentVolume").values()
+        names = ("", claim["metadata"]["name"])
+        all_volumes = cycle.snapshot.cache.get_objects("PersistentVolume").values()
+        volumes = (volume for volume in all_volumes if get_reserving_name(volume) in names)
         same_class = (volume for volume in volumes if get_storage_class(volume) == get_storage_class(claim))
         for volume in find_matching_volumes(same_class, claim):
             name = volume["metadata"]["name"]
