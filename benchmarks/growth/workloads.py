@@ -16,6 +16,14 @@ def run_job(profile: Profile, run: Run) -> None:
         kube32.wait_for("job/app", "condition=Complete", timeout="24h")
 
 
+def run_failing_job(script: str, spec: dict[str, object], condition: str, run: Run) -> None:
+    template = build_template(f"sleep 1; {script}", restartPolicy="Never")
+    spec = {"completions": run.size, "parallelism": 5, "template": template, **spec}
+    with run.cluster(profile="kubernetes") as kube32, run.timed():
+        kube32.apply(build_object("batch/v1", "Job", "app", spec=spec))
+        kube32.wait_for("job/app", f"condition={condition}", timeout="240h")
+
+
 def update_workload(profile: Profile, kind: str, run: Run) -> None:
     """Replace the pods one at a time."""
     spec: dict[str, object] = {"minReadySeconds": 1}
@@ -56,6 +64,17 @@ for _profile in PROFILES:
     case(f"daemonset-{_profile}", 30, "nodes")(partial(update_workload, _profile, "DaemonSet"))
     case(f"failed-pull-{_profile}", 12, "hours")(partial(fail_to_pull, _profile))
     case(f"queued-pods-{_profile}", 30, "pods")(partial(queue_pods, _profile))
+case("job-retries", 40, "completions")(
+    partial(run_failing_job, "case $(hostname) in *[b-l]) exit 1; esac", {"backoffLimit": 10_000}, "Complete")
+)
+case("job-failed-indexes", 40, "completions")(
+    partial(
+        run_failing_job,
+        "exit $((JOB_COMPLETION_INDEX % 3 == 0))",
+        {"completionMode": "Indexed", "backoffLimitPerIndex": 1},
+        "Failed",
+    )
+)
 case("statefulset", 40, "pods")(partial(update_workload, "kubernetes", "StatefulSet"))
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
+from functools import lru_cache
 from math import inf
 
 Interval = tuple[int, int]  # (first, last), inclusive
@@ -76,6 +77,7 @@ def to_index_set(numbers: Iterable[int | None]) -> IndexSet:
     return _merge_intervals((number, number) for number in numbers if number is not None)
 
 
+@lru_cache(maxsize=4)  # Each reconciliation reads a Job's two lists several times.
 def parse_indexes(text: str, limit: float = inf) -> IndexSet:
     """Parse a list of indexes such as `0-2,5`, skipping entries that are invalid or reach `limit`."""
     intervals: list[Interval] = []

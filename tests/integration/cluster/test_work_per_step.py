@@ -1,6 +1,7 @@
 """A step of a workload reads about as many objects, however many pods the workload has."""
 
 import pytest
+from kube32_controllers.upstream.job import controller as job_controller
 
 from benchmarks.growth import worker
 from benchmarks.growth.case import Run
@@ -40,3 +41,17 @@ def test_a_pod_does_not_try_the_behaviors_of_other_nodes(monkeypatch):
     monkeypatch.setattr(ContainerBehavior, "matches", lambda *args: results.append(original(*args)) or results[-1])
     worker.CASES["behavior-by-node"].function(Run(10))
     assert set(results) == {True}
+
+
+@pytest.mark.parametrize("name", ["job-retries", "job-failed-indexes"])
+def test_a_job_does_not_reconsider_old_failures(name, monkeypatch):
+    remembered = []
+    original = job_controller.reconcile_job
+
+    def reconcile_job(job, pods, now, failed_pods=None):
+        remembered.append(sum(pod["status"]["phase"] == "Failed" for pod in pods) + len(failed_pods or ()))
+        return original(job, pods, now, failed_pods)
+
+    monkeypatch.setattr(job_controller, "reconcile_job", reconcile_job)
+    worker.CASES[name].function(Run(75))  # More than 25 pods fail.
+    assert 0 < max(remembered) <= 15

@@ -163,14 +163,32 @@ def compute_backoff_deadlines(job: JsonObject, pods: Sequence[JsonObject], now: 
             if (index := get_completion_index(pod)) is not None:
                 until[index] = get_finish_time(pod) + _compute_backoff_delay(_count_earlier_failures(pod) + 1)
     elif failed:
-        last_success = max((get_finish_time(pod) for pod in pods if get_phase(pod) == "Succeeded"), default=0.0)
-        # Also count pods created in the same second as the last success, or they would be replaced without a backoff.
-        recent = [
-            pod for pod in failed if get_finish_time(pod) > last_success or get_creation_time(pod) == last_success
-        ]
-        if recent:
+        last_success = _get_last_success_time(pods)
+        if recent := [pod for pod in failed if _has_failed_since(pod, last_success)]:
             until[WHOLE_JOB] = max(map(get_finish_time, recent)) + _compute_backoff_delay(len(recent))
     return {index: at for index, at in until.items() if at > now}
+
+
+def list_obsolete_failures(
+    job: JsonObject, failed: Iterable[JsonObject], succeeded: Iterable[JsonObject]
+) -> list[JsonObject]:
+    """Return the failed pods on which no backoff and no policy depends any more."""
+    failed = [pod for pod in failed if match_pod_failure_policy(job, pod)[0] != "FailJob"]
+    if has_backoff_limit_per_index(job):
+        status = job.get("status", {})
+        done = parse_indexes(status.get("completedIndexes", "")) | parse_indexes(status.get("failedIndexes", ""))
+        return [pod for pod in failed if (index := get_completion_index(pod)) is None or index in done]
+    last_success = _get_last_success_time(succeeded)
+    return [pod for pod in failed if not _has_failed_since(pod, last_success)]
+
+
+def _get_last_success_time(pods: Iterable[JsonObject]) -> float:
+    return max((get_finish_time(pod) for pod in pods if get_phase(pod) == "Succeeded"), default=0.0)
+
+
+def _has_failed_since(pod: JsonObject, last_success: float) -> bool:
+    # Also count pods created in the same second as the last success, or they would be replaced without a backoff.
+    return get_finish_time(pod) > last_success or get_creation_time(pod) == last_success
 
 
 def _compute_backoff_delay(failures: int) -> float:
