@@ -140,16 +140,18 @@ def _share_clock(launch: Launch, report: Report) -> None:
 
 def _watch_tasks(report: Report) -> Callable[[], None]:
     """Return a function that reports the first unretrieved crash of a task, or "", if that has changed."""
-    crashes = TaskCrashes(lambda: report("crash", crashes.describe_first() or ""))
-    watch_tasks(lambda: crashes)
-    reported = None
+    reported: str | None = None
 
     def report_change() -> None:
         nonlocal reported
-        if (crash := crashes.describe_first()) != reported:
-            reported = crash
+        known = reported
+        # Look again after each report, because another thread may have retrieved the exception and said so first.
+        while (crash := crashes.describe_first()) != known:
+            known = reported = crash
             report("task", crash or "")
 
+    crashes: TaskCrashes = TaskCrashes(lambda: report("crash", crashes.describe_first() or ""), report_change)
+    watch_tasks(lambda: crashes)
     return report_change
 
 

@@ -2,12 +2,16 @@
 
 asyncio only logs such an exception, once the task is collected. This module reads two private attributes of a task,
 `_exception` and `_log_traceback`, because asking for the exception would retrieve it.
+
+The futures of functions such as `gather` and `run_in_executor` count as tasks. A crashed callback counts as a dropped
+task, because its exception cannot be retrieved.
 """
 
 from __future__ import annotations
 
 import asyncio
-from asyncio import BaseEventLoop, CancelledError, Future, Task, _get_running_loop
+import concurrent.futures
+from asyncio import AbstractEventLoop, BaseEventLoop, CancelledError, Future, Task, _get_running_loop
 from collections.abc import Callable
 from functools import partial, wraps
 from typing import Any
@@ -25,15 +29,17 @@ class TaskCrashes:
 
     Args:
         on_loss: Is called when the program has dropped a crashed task, whose exception it can then never retrieve.
+        on_retrieval: Is called when a thread has retrieved the exception of `run_coroutine_threadsafe`.
 
     Attributes:
         is_recording: Whether further crashes count. Those that result from a stop do not.
     """
 
-    def __init__(self, on_loss: Callable[[], None]) -> None:
+    def __init__(self, on_loss: Callable[[], None], on_retrieval: Callable[[], None] = lambda: None) -> None:
         self.is_recording = True
+        self.on_retrieval = on_retrieval
         self._on_loss = on_loss
-        self._crashed: WeakKeyDictionary[Future[Any], str] = WeakKeyDictionary()  # with the texts that were asked for
+        self._crashed: WeakKeyDictionary[_Watched, str] = WeakKeyDictionary()  # with the texts that were asked for
         self._lost: str | None = None
 
     def describe_first(self) -> str | None:
@@ -42,48 +48,105 @@ class TaskCrashes:
             return self._lost
         for task in filter(None, (reference() for reference in self._crashed.keyrefs())):
             if task._log_traceback:
-                self._crashed[task] = self._crashed.get(task) or _describe_task(task)
-                return self._crashed[task]
+                self._crashed[task] = description = self._crashed.get(task) or _describe_task(task)
+                return description
             self._crashed.pop(task, None)
         return None
 
-    def note_end(self, task: Future[Any]) -> None:
-        # The event loop passes these exceptions on to its caller.
-        is_exit = isinstance(task._exception, SystemExit | KeyboardInterrupt | ProgramStopped)
-        is_cancelled = isinstance(task._exception, CancelledError)  # `gather` stores that of a task as an exception.
-        if self.is_recording and task._log_traceback and not is_exit and not is_cancelled:
+    def note_end(self, task: _Watched) -> None:
+        if task._log_traceback and self._is_crash(task._exception):
             self._crashed[task] = ""
             setattr(task, _CRASHES, self)
 
-    def note_unhandled(self, error: object) -> None:
-        for task in filter(None, (reference() for reference in self._crashed.keyrefs())):
-            if task._exception is error:
-                self.note_loss(task)
+    def note_logged_error(self, loop: AbstractEventLoop, context: dict[str, Any]) -> None:
+        """Judge what a loop of the program passes to its exception handler, other than the loss of a watched task."""
+        error = context.get("exception")
+        if "transport" in context:  # `start_server` retrieves the exception of a connection's task only to log it.
+            for task in filter(None, (reference() for reference in self._crashed.keyrefs())):
+                if task._exception is error:
+                    self.note_loss(task)
+        elif isinstance(error, BaseException) and self._is_crash(error):
+            if "handle" in context:
+                self._lose(loop, f"a callback of its event loop crashed:\n{describe_failure(error)}")
+            elif isinstance(unwatched := context.get("future"), Task):  # `asyncio.Task(...)` bypasses `create_task`.
+                self.note_loss(unwatched)
 
-    def note_loss(self, task: Future[Any]) -> None:
+    def note_loss(self, task: _Watched) -> None:
         if self._lost is None:
-            self._lost = _describe_task(task)
+            self._lose(task.get_loop(), _describe_task(task))
+
+    def _lose(self, loop: AbstractEventLoop, description: str) -> None:
+        if self._lost is None:
+            self._lost = description
             # The garbage collector may have interrupted code that holds a lock, so do no more from here.
-            if _get_running_loop() is task.get_loop():
-                task.get_loop().call_soon(self._on_loss)
+            if _get_running_loop() is loop:
+                loop.call_soon(self._on_loss)
+
+    def _is_crash(self, error: BaseException | None) -> bool:
+        # The event loop passes these exceptions on to its caller.
+        is_exit = isinstance(error, SystemExit | KeyboardInterrupt | ProgramStopped)
+        is_cancelled = isinstance(error, CancelledError)  # `gather` stores that of a task as an exception.
+        return self.is_recording and not is_exit and not is_cancelled
 
 
-def _describe_task(task: Future[Any]) -> str:
+class _ThreadsafeFuture(concurrent.futures.Future[Any]):
+    """A result of `run_coroutine_threadsafe` that knows, as a task does, whether its exception has been retrieved."""
+
+    _loop: AbstractEventLoop
+    _is_retrieved = False
+
+    @classmethod
+    def watch(cls, future: concurrent.futures.Future[Any], loop: AbstractEventLoop, crashes: TaskCrashes) -> None:
+        future.__class__ = cls  # The loop already has this very object, so it cannot be replaced with another.
+        assert isinstance(future, cls)
+        future._loop = loop
+        future.add_done_callback(crashes.note_end)  # type: ignore[arg-type]
+
+    @property
+    def _log_traceback(self) -> bool:
+        return self._exception is not None and not self._is_retrieved
+
+    def get_loop(self) -> AbstractEventLoop:
+        return self._loop
+
+    def exception(self, timeout: float | None = None) -> BaseException | None:
+        error = super().exception(timeout)
+        self._is_retrieved = True
+        if crashes := getattr(self, _CRASHES, None):
+            crashes.on_retrieval()
+        return error
+
+    def result(self, timeout: float | None = None) -> Any:
+        self.exception(timeout)
+        return super().result()
+
+    def __del__(self) -> None:
+        if self._log_traceback and (crashes := getattr(self, _CRASHES, None)):
+            crashes.note_loss(self)
+
+
+_Watched = Future[Any] | _ThreadsafeFuture
+
+
+def _describe_task(task: _Watched) -> str:
     assert task._exception is not None
     return f"one of its tasks crashed, and nothing retrieved the exception:\n{describe_failure(task._exception)}"
 
 
 def watch_tasks(find_crashes: Callable[[], TaskCrashes | None]) -> None:
     """Watch tasks for the rest of the process. `find_crashes` returns the record of the calling thread's program."""
-    create_task, handle_exception = BaseEventLoop.create_task, BaseEventLoop.call_exception_handler
+    submit, handle_exception = asyncio.run_coroutine_threadsafe, BaseEventLoop.call_exception_handler
 
-    @wraps(create_task)
-    def create_and_watch(loop: BaseEventLoop, *args: Any, **named: Any) -> Task[Any]:
-        task: Task[Any] = create_task(loop, *args, **named)
-        if (crashes := find_crashes()) and isinstance(task, Task):
-            task.add_done_callback(crashes.note_end)
-            task.cancel = partial(_cancel_unless_done, ref(task))  # type: ignore[method-assign]
-        return task
+    def watch_task(function: Callable[..., Future[Any]]) -> Callable[..., Future[Any]]:
+        @wraps(function)
+        def create_and_watch(*args: Any, **named: Any) -> Future[Any]:
+            task = function(*args, **named)
+            if (crashes := find_crashes()) and isinstance(task, Future):
+                task.add_done_callback(crashes.note_end)
+                task.cancel = partial(_cancel_unless_done, ref(task))  # type: ignore[method-assign]
+            return task
+
+        return create_and_watch
 
     def watch_result(function: Callable[..., Future[Any]]) -> Callable[..., Future[Any]]:
         """Watch the result of a function that retrieves a task's exception even if nothing awaits that result."""
@@ -97,23 +160,32 @@ def watch_tasks(find_crashes: Callable[[], TaskCrashes | None]) -> None:
 
         return call_and_watch
 
+    @wraps(submit)
+    def submit_and_watch(coro: Any, loop: AbstractEventLoop) -> concurrent.futures.Future[Any]:
+        future = submit(coro, loop)
+        if crashes := find_crashes():
+            _ThreadsafeFuture.watch(future, loop, crashes)
+        return future
+
     @wraps(handle_exception)
     def note_and_handle(loop: BaseEventLoop, context: dict[str, Any]) -> None:
         task = context.get("future")
         if crashes := getattr(task, _CRASHES, None):
             crashes.note_loss(task)
-        elif "transport" in context and (crashes := find_crashes()):
-            # `start_server` retrieves the exception of a connection's task only to log it.
-            crashes.note_unhandled(context.get("exception"))
+        # The garbage collector also reports the tasks of other loops here, which may not be the program's.
+        elif _get_running_loop() is loop and (crashes := find_crashes()):
+            crashes.note_logged_error(loop, context)
         handle_exception(loop, context)
 
     patches.replace(asyncio, "gather", watch_result(asyncio.gather))
     patches.replace(asyncio, "shield", watch_result(asyncio.shield))
-    patches.replace(BaseEventLoop, "create_task", create_and_watch)
+    patches.replace(asyncio, "run_coroutine_threadsafe", submit_and_watch)
+    patches.decorate(BaseEventLoop, "create_task", watch_task)
+    patches.decorate(BaseEventLoop, "run_in_executor", watch_task)
     patches.replace(BaseEventLoop, "call_exception_handler", note_and_handle)
 
 
-def _cancel_unless_done(reference: ref[Task[Any]], *args: Any, **named: Any) -> bool:
+def _cancel_unless_done(reference: ref[Future[Any]], *args: Any, **named: Any) -> bool:
     """Stand in for `cancel`, which would mark a crash as retrieved. Many programs cancel all tasks as they end."""
     task = reference()
     return task is not None and not task.done() and type(task).cancel(task, *args, **named)

@@ -1,6 +1,8 @@
-"""A started program fails its test through its return value, or through a task whose crash nothing retrieves."""
+"""A started program fails its test through its return value, or through an asyncio crash that nothing retrieves."""
 
 from __future__ import annotations
+
+from collections.abc import Sequence
 
 import pytest
 
@@ -26,7 +28,7 @@ def test_status_after_the_stop(kube32):
     kube32.start(main)
 """
 PROGRAMS = """
-import asyncio, signal, sys
+import asyncio, contextlib, signal, sys, threading, time
 
 async def crash():
     await asyncio.sleep(1)
@@ -96,6 +98,86 @@ async def exit_in_task():
     task = asyncio.create_task(leave())
     await asyncio.sleep(10)
 
+def fail():
+    raise LookupError("the task's error")
+
+async def built_directly():
+    asyncio.Task(crash())
+    await asyncio.sleep(1e6)
+
+async def built_directly_and_kept():
+    task = asyncio.Task(crash())
+    await asyncio.sleep(10)
+
+async def built_directly_and_awaited():
+    await asyncio.gather(asyncio.Task(crash()), return_exceptions=True)
+
+async def job_dropped():
+    asyncio.get_running_loop().run_in_executor(None, fail)
+    await asyncio.sleep(1e6)
+
+async def job_kept_until_stop():
+    job = asyncio.get_running_loop().run_in_executor(None, fail)
+    try:
+        await asyncio.sleep(1e6)
+    finally:
+        job.cancel()
+
+async def job_awaited():
+    job = asyncio.get_running_loop().run_in_executor(None, fail)
+    await asyncio.sleep(10)
+    await asyncio.gather(job, return_exceptions=True)
+
+def submit(coroutine):
+    loop = asyncio.new_event_loop()
+    threading.Thread(target=loop.run_forever, daemon=True).start()
+    return asyncio.run_coroutine_threadsafe(coroutine, loop)
+
+async def submitted_and_dropped():
+    submit(crash())
+    time.sleep(1e6)
+
+async def submitted_and_kept_until_stop():
+    future = submit(crash())
+    with contextlib.suppress(TimeoutError):
+        future.result(timeout=0)
+    time.sleep(1e6)
+
+async def submitted_and_retrieved():
+    with contextlib.suppress(LookupError):
+        submit(crash()).result()
+    time.sleep(1e6)
+
+async def submitted_and_retrieved_late():
+    future = submit(crash())
+    time.sleep(10)
+    assert future.exception()
+    time.sleep(1e6)
+
+async def submitted_and_cancelled():
+    submit(asyncio.sleep(1e6)).cancel()
+    time.sleep(10)
+
+async def callback_soon():
+    asyncio.get_running_loop().call_soon(fail)
+    await asyncio.sleep(1e6)
+
+async def callback_later():
+    asyncio.get_running_loop().call_later(10, fail)
+    await asyncio.sleep(1e6)
+
+async def callback_of_cancelled_task():
+    asyncio.create_task(asyncio.sleep(1e6)).add_done_callback(lambda task: task.result())
+    await asyncio.sleep(10)
+
+async def callback_at_stop():
+    try:
+        await asyncio.sleep(1e6)
+    finally:
+        asyncio.get_running_loop().call_soon(fail)
+        asyncio.Task(crash())
+        await asyncio.sleep(2)
+
 if __name__ == "__main__":
     if sys.argv[1].endswith("_at_stop"):
         signal.signal(signal.SIGTERM, lambda *_: signal.raise_signal(signal.SIGINT))
@@ -104,11 +186,7 @@ if __name__ == "__main__":
 TASKS = """
 import programs, pytest
 
-@pytest.mark.parametrize("name", [
-    "dropped", "kept_until_return", "kept_until_stop", "gathered_and_dropped", "gathered_and_cancelled",
-    "retrieved_late", "retrieved_at_stop", "crashing_at_stop", "exit_in_task", "shielded_and_dropped",
-    "shielded_and_awaited", "in_server",
-])
+@pytest.mark.parametrize("name", {names})
 def test_it(kube32, name):
     kube32.start({program})
     kube32.advance("1m")
@@ -128,18 +206,63 @@ def test_nonzero_integer_from_a_function_fails_the_test(shared: Suite) -> None:
     result.stdout.fnmatch_lines(["it returned 1, *", "it returned -1, *", "it returned 3, *"])
 
 
-@pytest.mark.parametrize(
+as_function_and_script = pytest.mark.parametrize(
     "program",
     ["getattr(programs, name)", pytest.param("'programs.py', name", marks=pytest.mark.slow)],
     ids=["function", "script"],
 )
+
+
+def run_programs(suite: Suite, program: str, names: Sequence[str]) -> pytest.RunResult:
+    suite.write(programs=PROGRAMS, test_it=TASKS.format(program=program, names=names))
+    return suite.run("--show-capture=no")
+
+
+def assert_crashed(result: pytest.RunResult, names: Sequence[str], reason: str = "one of its tasks crashed") -> None:
+    for name in names:
+        result.stdout.fnmatch_lines([f"_* *test_it?{name}? _*", f"{reason}*", "LookupError: the task's*"])
+
+
+@as_function_and_script
 def test_crashed_task_fails_the_test_unless_its_exception_is_retrieved(shared: Suite, program: str) -> None:
-    shared.write(programs=PROGRAMS, test_it=TASKS.format(program=program))
-    result = shared.run("--show-capture=no")
+    dropped = ["dropped", "gathered_and_dropped", "shielded_and_dropped", "in_server"]
+    crashing = [*dropped, "kept_until_return", "kept_until_stop"]
+    retrieved = ["retrieved_late", "retrieved_at_stop", "shielded_and_awaited"]
+    harmless = [*retrieved, "gathered_and_cancelled", "crashing_at_stop", "exit_in_task"]
+    result = run_programs(shared, program, crashing + harmless)
     # A program that keeps a task is judged at its stop, which is part of the teardown.
     result.assert_outcomes(failed=4, errors=2, passed=8)
-    dropped = ("dropped", "gathered_and_dropped", "shielded_and_dropped", "in_server")
-    for name in (*dropped, "kept_until_return", "kept_until_stop"):
-        result.stdout.fnmatch_lines(
-            [f"_* *test_it?{name}? _*", "one of its tasks crashed*", "LookupError: the task's*"]
-        )
+    assert_crashed(result, crashing)
+
+
+@as_function_and_script
+def test_crash_of_a_directly_built_task_fails_the_test(shared: Suite, program: str) -> None:
+    crashing = ["built_directly", "built_directly_and_kept"]
+    result = run_programs(shared, program, [*crashing, "built_directly_and_awaited"])
+    result.assert_outcomes(failed=2, passed=1)
+    assert_crashed(result, crashing)
+
+
+@as_function_and_script
+def test_unretrieved_crash_in_an_executor_fails_the_test(shared: Suite, program: str) -> None:
+    crashing = ["job_dropped", "job_kept_until_stop"]
+    result = run_programs(shared, program, [*crashing, "job_awaited"])
+    result.assert_outcomes(failed=1, errors=1, passed=2)
+    assert_crashed(result, crashing)
+
+
+@as_function_and_script
+def test_unretrieved_crash_of_a_coroutine_from_another_thread_fails_the_test(shared: Suite, program: str) -> None:
+    crashing = ["submitted_and_dropped", "submitted_and_kept_until_stop"]
+    harmless = ["submitted_and_retrieved", "submitted_and_retrieved_late", "submitted_and_cancelled"]
+    result = run_programs(shared, program, crashing + harmless)
+    result.assert_outcomes(failed=1, errors=1, passed=4)
+    assert_crashed(result, crashing)
+
+
+@as_function_and_script
+def test_crashed_callback_fails_the_test_unless_the_stop_has_begun(shared: Suite, program: str) -> None:
+    crashing = ["callback_soon", "callback_later"]
+    result = run_programs(shared, program, [*crashing, "callback_of_cancelled_task", "callback_at_stop"])
+    result.assert_outcomes(failed=2, passed=2)
+    assert_crashed(result, crashing, "a callback of its event loop crashed")
