@@ -11,6 +11,7 @@ import re
 import warnings
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
+from copy import copy
 from fnmatch import fnmatch
 from functools import cache, cached_property
 from pathlib import Path
@@ -160,7 +161,7 @@ class Source:
             # A typo in the only test file must not expose the user's cluster to a conftest.py, so any word counts.
             words = re.findall(r"\w+", re.sub("#.*", "", self.text).replace(_PACKAGE, FIXTURE))
             tree = ast.parse(f"usefixtures{tuple(set(words))}")
-        return list(_flatten(tree.body))
+        return list(_add_decorated_forms(_flatten(tree.body)))
 
     @cached_property
     def _imports(self) -> list[tuple[str, _Name]]:
@@ -303,6 +304,23 @@ def _flatten(nodes: Iterable[ast.AST]) -> Iterator[ast.stmt]:
             yield from _flatten(ast.iter_child_nodes(node))
         elif isinstance(node, ast.stmt):
             yield node
+
+
+def _add_decorated_forms(statements: Iterable[ast.stmt]) -> Iterator[ast.stmt]:
+    """Yield the statements, and after each like `name = pytest.fixture(function)`, the same as a decorated function."""
+    functions: dict[str, Function] = {}
+    for statement in statements:
+        yield statement
+        if isinstance(statement, Function):
+            functions[statement.name] = statement
+        match getattr(statement, "value", None):
+            case ast.Call(args=[ast.Name(wrapped)]) as call if wrapped in functions:
+                decorator = ast.Call(call.func, [], call.keywords) if call.keywords else call.func
+                for name in list_defined_names(statement):
+                    decorated = copy(functions[wrapped])
+                    decorated.name = name
+                    decorated.decorator_list = [decorator, *decorated.decorator_list]
+                    yield decorated
 
 
 def _walk_statements(nodes: Iterable[ast.AST]) -> Iterator[ast.AST]:

@@ -30,6 +30,7 @@ def production(): ...
 """
 REAL_FIXTURE = "import pytest\n@pytest.fixture\ndef cluster(): ..."
 AUTOUSE = "import pytest\n@pytest.fixture(autouse=True)\ndef cluster(kube32): ..."
+UNDECORATED = "import pytest\ndef start(kube32): ...\n"
 HELPERS = """
 from kube32_sim import Cluster
 
@@ -138,6 +139,14 @@ def test_mention_is_no_evidence(decide: Decide, source: str | bytes) -> None:
         {"src/app/sim.py": HELPERS, "test_it.py": "from app.sim import (\n  start as s,\n)\ndef test_it(): s()"},
         {"base.py": f"class Base:\n    {SIMULATED}", "test_it.py": "import base\nclass TestIt(base.Base): ..."},
         {"shared.py": SIMULATED, "test_it.py": "from shared import *"},
+        {"conftest.py": UNDECORATED + "cluster = pytest.fixture(start)", "test_it.py": USES_CLUSTER},
+        {"conftest.py": UNDECORATED + "other = pytest.fixture(start, name='cluster')", "test_it.py": USES_CLUSTER},
+        {"conftest.py": UNDECORATED + "cluster = pytest.fixture(autouse=True)(start)", "test_it.py": REAL},
+        {"conftest.py": HELPERS + "import pytest\ncluster = pytest.fixture(start)", "test_it.py": USES_CLUSTER},
+        {
+            "shared.py": UNDECORATED + "cluster = pytest.fixture(start)",
+            "test_it.py": f"from shared import cluster\n{USES_CLUSTER}",
+        },
     ],
 )
 def test_use_through_another_file_is_evidence(decide: Decide, files: Files) -> None:
@@ -151,6 +160,8 @@ def test_use_through_another_file_is_evidence(decide: Decide, files: Files) -> N
         {"conftest.py": FIXTURES, "a/conftest.py": REAL_FIXTURE, "a/test_it.py": USES_CLUSTER},
         {"conftest.py": AUTOUSE, "test_it.py": f"{REAL_FIXTURE}\n{USES_CLUSTER}"},
         {"a/conftest.py": AUTOUSE, "b/test_it.py": USES_CLUSTER},
+        {"conftest.py": UNDECORATED + "cluster = pytest.fixture(start)", "test_it.py": "def test_it(start): ..."},
+        {"conftest.py": UNDECORATED + "cluster = print(start)", "test_it.py": USES_CLUSTER},
         {"conftest.py": HELPERS + REAL_FIXTURE.replace("...", "start()"), "test_it.py": REAL},
         {"conftest.py": "pytest_plugins = ['kube32_sim.testing.plugin']", "test_it.py": REAL},
         {"helpers.py": HELPERS, "test_it.py": "from helpers import *\ndef test_it(): connect()"},
