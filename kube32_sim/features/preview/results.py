@@ -175,6 +175,7 @@ class Prediction:
     Attributes:
         rejections: One line for each reason why the API server would reject an object.
         failures: Problems that neither a placement nor an outcome shows, such as a hook that cannot run.
+        implied_failures: Further problems, which are not printed because a pod without a node may be their cause.
         unstarted: Number of pods that get a node, but that its kubelet would not start.
         quota_rejections: Number of `rejections` that are due to an exceeded ResourceQuota.
     """
@@ -184,6 +185,7 @@ class Prediction:
     warnings: Sequence[PreviewWarning] = ()
     rejections: Sequence[str] = ()
     failures: Sequence[str] = ()
+    implied_failures: Sequence[str] = ()
     unstarted: int = 0
     quota_rejections: int = 0
 

@@ -91,6 +91,14 @@ def test_explain_does_not_advise_a_node_with_which_a_preempted_pod_is_still_lost
     assert "add one linux node like n0" not in [change["text"] for change in changes]
 
 
+def test_explain_advises_a_node_although_a_daemon_set_of_the_file_fails_with_or_without_it():
+    manifests = [build_workload("Deployment", "web", "4800Mi"), build_workload("DaemonSet", "agent", "1280Mi")]
+    existing = [build_workload("Deployment", "old", "14400Mi")]
+    scenario = Scenario({**KUBERNETES, "scheduler_profile": "kestrel"}, [MACHINE], existing, manifests)
+    assert "board" in list_remedies(ask_about(scenario, "--explain", "web-0"))
+    assert check_explain(scenario) == "yes"
+
+
 def test_explain_does_not_advise_a_node_that_earlier_workloads_of_the_file_may_fill():
     manifests = [build_workload("Deployment", "web", "4Gi"), build_workload("Pod", "new", "13Gi")]
     scenario = Scenario(KUBERNETES, [MACHINE], [build_workload("Pod", "old", "10Gi")], manifests)

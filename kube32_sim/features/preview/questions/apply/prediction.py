@@ -198,8 +198,10 @@ class Application:
             failures.append("the change would not finish")
         # A controller that keeps failing may not have created all its pods, so the placements could wrongly look
         # complete. If a pod is already reported as not placed, its message gives the cause.
-        if all(placement.node for placement in placements):
-            failures += _iter_controller_errors(cluster, workloads.values(), self._earlier_errors)
+        controller_errors = list(_iter_controller_errors(cluster, workloads.values(), self._earlier_errors))
+        are_all_placed = all(placement.node for placement in placements)
+        if are_all_placed:
+            failures += controller_errors
         failures += _iter_missing_controllers(cluster, workloads.values())
         failures += _check_quota_delays(cluster, outcomes)
         if cluster.is_upstream and not any(outcome.stuck for outcome in outcomes):
@@ -215,6 +217,7 @@ class Application:
             warnings=list(cluster.warnings),
             rejections=applier.rejections,
             failures=failures,
+            implied_failures=() if are_all_placed else controller_errors,
             unstarted=reporter.unstarted,
             quota_rejections=applier.quota_rejections,
         )

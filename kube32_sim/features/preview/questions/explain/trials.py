@@ -72,7 +72,7 @@ class SuggestionTrials:
         self._workload = find_workload(explained.store, pod)
         self.missing = self._count_missing_pods(explained)
         self._failing = Counter(item.pod.workload for item in prediction.placements if not item.would_run)
-        self._problems = _list_other_problems(prediction)
+        self._problems = _list_other_problems(prediction).union(prediction.implied_failures)
         self._outages = set(explained.experiment.outages)
         self._contested_boards = list_contested_boards(cluster)
         self._baselines: dict[bool, Counter[Workload]] = {}
