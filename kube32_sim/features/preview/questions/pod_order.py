@@ -41,6 +41,18 @@ def list_order_dependent_workloads(cluster: ClusterCopy, *, in_turn: Sequence[Wo
 
     With `in_turn`, the only other order is that of these workloads.
     """
+    results = _try_orders(cluster, in_turn)
+    return sorted({workload for result in results for workload in (result - results[0]) + (results[0] - result)})
+
+
+def fits_only_in_turn(cluster: ClusterCopy, workloads: Sequence[Workload]) -> bool:
+    """Return whether some of the experiment's pods lack room, but none does in the order of these workloads."""
+    results = _try_orders(cluster, workloads)
+    return bool(results and results[0] and not results[1])
+
+
+def _try_orders(cluster: ClusterCopy, in_turn: Sequence[Workload]) -> list[Counter[Workload]]:
+    """Count the pods without room in the copy's order, and then in others. Return [] if the order cannot matter."""
     store = cluster.store
     cache = cluster.scheduler.cache
     log = cluster.experiment.log
@@ -72,7 +84,7 @@ def list_order_dependent_workloads(cluster: ClusterCopy, *, in_turn: Sequence[Wo
             for entry in placed.values():
                 cache.forget(entry)
             results.append(_count_pods_without_room(cluster, order))
-    return sorted({workload for result in results for workload in (result - results[0]) + (results[0] - result)})
+    return results
 
 
 def _iter_other_orders(

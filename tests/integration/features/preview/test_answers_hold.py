@@ -117,6 +117,23 @@ def test_preview_names_the_race_between_a_pod_and_an_earlier_deployment():
     assert check_apply(Scenario(KUBERNETES, nodes, [], [pinned, web])) == "yes"
 
 
+def test_preview_names_the_race_between_a_deployment_and_a_later_pod():
+    manifests = [
+        build_workload("Deployment", "pinned", "4Gi", nodeSelector={HOSTNAME: "n0"}),
+        build_workload("Pod", "large", "13Gi"),
+    ]
+    answer = ask_about(Scenario(KUBERNETES, [MACHINE, build_node("n1", "linux")], [], manifests))
+    assert not answer.is_yes
+    assert "the workloads of the manifests race for room" in answer.stderr
+
+
+def test_preview_names_no_race_if_a_pod_lacks_room_in_either_order():
+    manifests = [build_workload("Deployment", "web", "4Gi"), build_workload("Pod", "large", "13Gi")]
+    answer = ask_about(Scenario(KUBERNETES, [MACHINE], [], manifests))
+    assert not answer.is_yes
+    assert " race " not in answer.stderr
+
+
 @pytest.mark.parametrize("node", ["n0", "n1"])
 def test_drain_names_the_race_that_decides_where_a_new_bare_pod_runs(node):
     manifests = [build_workload("Deployment", "web", "4Gi"), build_workload("Pod", "bare", "4Gi")]

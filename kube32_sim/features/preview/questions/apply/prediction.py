@@ -34,7 +34,7 @@ from kube32_sim.features.preview.questions.apply.warnings import (
     check_unready_pods,
     find_rollout_hold,
 )
-from kube32_sim.features.preview.questions.pod_order import list_order_dependent_workloads
+from kube32_sim.features.preview.questions.pod_order import fits_only_in_turn, list_order_dependent_workloads
 from kube32_sim.features.preview.results import Placement, Prediction, PreviewError, Workload, WorkloadOutcome
 from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS
 from kube32_sim.features.preview.warnings import Kind
@@ -207,8 +207,8 @@ class Application:
         if cluster.is_upstream and not any(outcome.stuck for outcome in outcomes):
             failures += _iter_rollout_races(cluster)
         if scripts:
-            if all(item.would_run for item in placements) and races_with_controllers(cluster, self._manifests):
-                failures += _iter_races_for_room(cluster, list(workloads))
+            if races_with_controllers(cluster, self._manifests):
+                failures += _iter_races_for_room(cluster, list(workloads), placements)
             failures += await check_containers(cluster, _list_started_pods(cluster, placements))
             await self._bystanders.report()
         return Prediction(
@@ -417,13 +417,18 @@ def _iter_rollout_races(cluster: ClusterCopy) -> Iterator[str]:
         )
 
 
-def _iter_races_for_room(cluster: ClusterCopy, workloads: Sequence[Workload]) -> Iterator[str]:
-    """Yield a failure for each workload that lacks room if the controllers keep up with kubectl, unlike in the copy."""
-    for workload in list_order_dependent_workloads(cluster, in_turn=workloads):
-        yield (
-            f"the pods of {workload.display_name} race for room with those of earlier workloads, and may get none; "
-            "apply it first"
-        )
+def _iter_races_for_room(
+    cluster: ClusterCopy, workloads: Sequence[Workload], placements: Iterable[Placement]
+) -> Iterator[str]:
+    """Yield failures if the answer is another one when the controllers keep up with kubectl, unlike in the copy."""
+    if all(item.would_run for item in placements):
+        for workload in list_order_dependent_workloads(cluster, in_turn=workloads):
+            yield (
+                f"the pods of {workload.display_name} race for room with those of earlier workloads, and may get none; "
+                "apply it first"
+            )
+    elif workloads and fits_only_in_turn(cluster, workloads):
+        yield "the workloads of the manifests race for room; apply them one at a time, in their present order"
 
 
 def _iter_missing_controllers(cluster: ClusterCopy, workloads: Iterable[Manifest]) -> Iterator[str]:
