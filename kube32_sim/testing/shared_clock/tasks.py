@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import asyncio
 import concurrent.futures
+import sys
 from asyncio import AbstractEventLoop, BaseEventLoop, CancelledError, Future, Task, _get_running_loop
 from collections.abc import Callable
 from functools import partial, wraps
@@ -46,12 +47,16 @@ class TaskCrashes:
         """Return the traceback of a dropped task, or else of the first whose exception is still unretrieved."""
         if self._lost is not None:
             return self._lost
-        for task in filter(None, (reference() for reference in self._crashed.keyrefs())):
+        for task in self._list_crashed():
             if task._log_traceback:
                 self._crashed[task] = description = self._crashed.get(task) or _describe_task(task)
                 return description
             self._crashed.pop(task, None)
         return None
+
+    def _list_crashed(self) -> list[_Watched]:
+        # Iterating over the dictionary itself would fail if another thread added a task.
+        return [task for reference in self._crashed.keyrefs() if (task := reference()) is not None]
 
     def note_end(self, task: _Watched) -> None:
         if task._log_traceback and self._is_crash(task._exception):
@@ -62,7 +67,7 @@ class TaskCrashes:
         """Judge what a loop of the program passes to its exception handler, other than the loss of a watched task."""
         error = context.get("exception")
         if "transport" in context:  # `start_server` retrieves the exception of a connection's task only to log it.
-            for task in filter(None, (reference() for reference in self._crashed.keyrefs())):
+            for task in self._list_crashed():
                 if task._exception is error:
                     self.note_loss(task)
         elif isinstance(error, BaseException) and self._is_crash(error):
@@ -119,6 +124,14 @@ class _ThreadsafeFuture(concurrent.futures.Future[Any]):
     def result(self, timeout: float | None = None) -> Any:
         self.exception(timeout)
         return super().result()
+
+    if sys.version_info >= (3, 15):
+
+        def _get_snapshot(self) -> object:
+            """Return the outcome to `wrap_future`, which calls this instead of `exception`."""
+            if self.done() and not self.cancelled():
+                self.exception()
+            return super()._get_snapshot()  # type: ignore[misc]
 
     def __del__(self) -> None:
         if self._log_traceback and (crashes := getattr(self, _CRASHES, None)):

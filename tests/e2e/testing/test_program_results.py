@@ -154,6 +154,11 @@ async def submitted_and_retrieved_late():
     assert future.exception()
     time.sleep(1e6)
 
+async def submitted_and_awaited():
+    with contextlib.suppress(LookupError):
+        await asyncio.wrap_future(submit(crash()))
+    await asyncio.sleep(1e6)
+
 async def submitted_and_cancelled():
     submit(asyncio.sleep(1e6)).cancel()
     time.sleep(10)
@@ -254,9 +259,9 @@ def test_unretrieved_crash_in_an_executor_fails_the_test(shared: Suite, program:
 @as_function_and_script
 def test_unretrieved_crash_of_a_coroutine_from_another_thread_fails_the_test(shared: Suite, program: str) -> None:
     crashing = ["submitted_and_dropped", "submitted_and_kept_until_stop"]
-    harmless = ["submitted_and_retrieved", "submitted_and_retrieved_late", "submitted_and_cancelled"]
-    result = run_programs(shared, program, crashing + harmless)
-    result.assert_outcomes(failed=1, errors=1, passed=4)
+    retrieved = ["submitted_and_retrieved", "submitted_and_retrieved_late", "submitted_and_awaited"]
+    result = run_programs(shared, program, [*crashing, *retrieved, "submitted_and_cancelled"])
+    result.assert_outcomes(failed=1, errors=1, passed=5)
     assert_crashed(result, crashing)
 
 
