@@ -151,10 +151,12 @@ class PreviewControlPlane:
         if node_type is None:
             return
         # Without a Lease, the kubelet would register again and overwrite the node's labels and capacity.
-        if store.get(LEASES, f"{LEASE_NAMESPACE}/{node}") is None:
+        lease_key = f"{LEASE_NAMESPACE}/{node}"
+        spec = {"holderIdentity": node, "renewTime": format_rfc3339_micro(self.registry.clock.now())}
+        lease = store.get(LEASES, lease_key)
+        if lease is None:
             metadata = {"name": node, "namespace": LEASE_NAMESPACE, "uid": self.registry.ids.generate_uid()}
-            spec = {"holderIdentity": node, "renewTime": format_rfc3339_micro(self.registry.clock.now())}
-            await store.create(LEASES, f"{LEASE_NAMESPACE}/{node}", {"metadata": metadata, "spec": spec})
+            await store.create(LEASES, lease_key, {"metadata": metadata, "spec": spec})
         # Renew a board's heartbeat first. Otherwise its kubelet would send one as soon as it starts, and the new amount
         # of free memory would change the board's score halfway through the scheduling of a workload.
         if node_type.reports_free_resources:
@@ -165,6 +167,11 @@ class PreviewControlPlane:
                 {name: value for name, value in each.items() if value is not None} for each in heartbeat["conditions"]
             ]
             await store.update(stored.group_resource, node, lambda old: current)
+            # A strict board's conditions have no times, so its kubelet takes that of the last report from its Lease.
+            if lease is not None:
+                renewed = lease.copy()
+                renewed["spec"] = {**renewed.get("spec", {}), **spec}
+                await store.update(LEASES, lease_key, lambda old: renewed)
         await self._kubelets.resume([(node, node_type)])
 
     async def stop(self) -> None:

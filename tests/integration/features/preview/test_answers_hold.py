@@ -209,6 +209,16 @@ def test_explain_does_not_advise_a_rollout_whose_pods_race_with_another_on_their
     assert not check_explain(Scenario({"strict": True}, [BOARD], existing, [])).startswith("wrong")
 
 
+def test_explain_does_not_count_on_an_early_report_of_a_strict_board():
+    # Until n1 reports `bare`, n0 scores higher for a request of 10Ki, but has no room for the pod's runtime.
+    old = build_workload("Deployment", "old", "40Ki", 3, WASM_IMAGE, nodeSelector={HOSTNAME: "n0"})
+    manifests = [
+        build_workload("Pod", "bare", "120Ki", image=WASM_IMAGE),
+        build_workload("Deployment", "web", "90Ki", 2, WASM_IMAGE),
+    ]
+    assert check_explain(Scenario({"strict": True}, [BOARD, build_node("n1", "esp32")], [old], manifests)) == "yes"
+
+
 def test_explain_does_not_advise_freeing_room_for_which_pending_pods_race():
     cordoned = {**build_node("n1", "linux"), "spec": {"unschedulable": True}}
     sizes = {"old": "12Gi", "small": "7Gi", "large": "12Gi"}
