@@ -206,6 +206,7 @@ async def _carry_out(cluster: ClusterCopy, search: NodeSearch, nodes: Mapping[st
     pending += (record.latest for record in cluster.experiment.log.created.values() if not record.is_deleted)
     application = Application(cluster, search.manifests, expects_room=True)
     await application.run(in_turn=timing.in_turn)
+    pending += list_pending(cluster)  # The manifests may have preempted pods, whose replacements need room too.
     result = await _describe(cluster, application, pending, nodes)
     unplaced = list(dict.fromkeys((*result.unplaced, *lost)))
     if losing:

@@ -179,6 +179,15 @@ def test_nodes_to_survive_is_no_if_only_a_race_keeps_a_bare_pod_off_the_workers(
     assert check_nodes_to_survive(["node", "--workers-only"], scenario) == "race"
 
 
+def test_nodes_to_survive_is_no_if_a_preempted_pod_fits_on_no_new_node():
+    nodes = [MACHINE, build_node("n1", "linux")]
+    agent = build_workload("DaemonSet", "agent", "4Gi", priorityClassName="urgent")
+    scenario = Scenario(KUBERNETES, nodes, [build_workload("Deployment", "large", "13Gi")], [agent])
+    answer = ask_about(scenario, "--nodes-needed", "--survive", "node")
+    assert not answer.is_yes
+    assert len(answer.status["nodesNeeded"]["unplaced"]) == 1
+
+
 def test_explain_names_the_race_between_pending_pods_for_a_new_node():
     sizes = {"old": "12Gi", "small": "7Gi", "large": "12Gi"}
     existing = [build_workload("Pod", name, size) for name, size in sizes.items()]
