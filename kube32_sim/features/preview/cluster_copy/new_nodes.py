@@ -26,9 +26,11 @@ from kube32_sim.apis.core.node_state import CONTROL_PLANE_LABEL, MEMORY_FREE_ANN
 from kube32_sim.apis.core.pod.state import is_active
 from kube32_sim.apis.core.taints import REMOVAL_TAINTS
 from kube32_sim.apis.sim.annotations import BOARD_DEFINITION, RUNS_AS
+from kube32_sim.features.preview.cluster_copy.change_log import find_workload
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_mirror_pod, is_tied_to_node
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.cluster_copy.stand_ins import build_twin
+from kube32_sim.features.preview.results import Workload
 from kube32_sim.features.preview.scheduling.boards import copy_nodes_without_pods
 from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS
 from kube32_sim.features.preview.warnings import Kind
@@ -175,6 +177,13 @@ def list_arrival_orders(cluster: ClusterCopy) -> list[ArrivalOrder]:
     return [ArrivalOrder.DAEMONS_FIRST]
 
 
+def has_pending_rivals(cluster: ClusterCopy, workload: Workload) -> bool:
+    """Return whether a workload's pending pods race with those of another for any new room."""
+    pending = filter(None, (cluster.store.get(PODS, key) for key in cluster.scheduler.cache.waiting))
+    workloads = {find_workload(cluster.store, pod.get_object()) for pod in pending}
+    return _fills_nodes_one_by_one(cluster) and workloads > {workload}
+
+
 def _fills_nodes_one_by_one(cluster: ClusterCopy) -> bool:
     """Return whether the scheduler reacts to each new node. Other than kube-scheduler, they wait for a next pass."""
     return cluster.profile.scheduler == KubernetesAlgorithm.name
@@ -190,9 +199,13 @@ def has_daemon_race(cluster: ClusterCopy) -> bool:
 
 
 async def add_nodes(
-    cluster: ClusterCopy, templates: Mapping[str, NodeTemplate], order: ArrivalOrder = ArrivalOrder.DAEMONS_FIRST
+    cluster: ClusterCopy,
+    templates: Mapping[str, NodeTemplate],
+    order: ArrivalOrder = ArrivalOrder.DAEMONS_FIRST,
+    *,
+    last: Workload | None = None,
 ) -> None:
-    """Add a node for each name, and settle."""
+    """Add a node for each name, and settle. See `schedule_by_size` for `last`."""
     if order is ArrivalOrder.DAEMONS_FIRST:
         cluster.scheduler.hold_back(lambda pod: not is_daemon_pod(pod) or cluster.has_given_up_preempting(pod))
         await _create_nodes(cluster, templates, order)
@@ -201,14 +214,16 @@ async def add_nodes(
         paused = {("daemonset", item.namespace, item.name) for item in cluster.store.list(DAEMONSETS)}
         paused -= cluster.loaded.paused_workloads
         cluster.loaded.paused_workloads |= paused
-        await _create_nodes(cluster, templates, order)
+        await _create_nodes(cluster, templates, order, last=last)
         cluster.loaded.paused_workloads -= paused
         for stored in cluster.store.list(DAEMONSETS):  # A write makes the controller look at it again.
             await cluster.put(DAEMONSETS, stored.key, stored.copy())
     await cluster.settle()
 
 
-async def _create_nodes(cluster: ClusterCopy, templates: Mapping[str, NodeTemplate], order: ArrivalOrder) -> None:
+async def _create_nodes(
+    cluster: ClusterCopy, templates: Mapping[str, NodeTemplate], order: ArrivalOrder, *, last: Workload | None = None
+) -> None:
     # A trial leaves the controllers stopped. Start them first, or they would take the new nodes for existing ones.
     await cluster.catch_up()
     for name, template in templates.items():
@@ -222,14 +237,14 @@ async def _create_nodes(cluster: ClusterCopy, templates: Mapping[str, NodeTempla
             await _add_running_pod(cluster, pod, f"{get_name(pod).removesuffix(f'-{template.name}')}-{name}", name)
             cluster.warnings.add(Kind.NEW_NODE_RUNS_PODS, get_name(pod))
         if order.is_by_size:
-            await schedule_by_size(cluster, order)
+            await schedule_by_size(cluster, order, last=last)
         elif order is ArrivalOrder.PENDING_FIRST and _fills_nodes_one_by_one(cluster):
             await cluster.catch_up()
     await cluster.settle()
 
 
-async def schedule_by_size(cluster: ClusterCopy, order: ArrivalOrder) -> None:
-    """Release the pending pods to the scheduler in a few batches, by their requests.
+async def schedule_by_size(cluster: ClusterCopy, order: ArrivalOrder, *, last: Workload | None = None) -> None:
+    """Release the pending pods to the scheduler in a few batches, by their requests. Those of `last` follow.
 
     Priorities do not count, because an urgent pod may be in its backoff. It then preempts those that came first.
     """
@@ -237,9 +252,13 @@ async def schedule_by_size(cluster: ClusterCopy, order: ArrivalOrder) -> None:
     queue = sorted(specs, key=lambda key: specs[key].request.amounts, reverse=order is ArrivalOrder.LARGE_PENDING_FIRST)
     held = set(queue)
     cluster.scheduler.hold_back(lambda pod: get_namespaced_name(pod) in held or cluster.has_given_up_preempting(pod))
-    batch_size = len(queue) // _MAX_BATCHES + 1
-    for start in range(0, len(queue), batch_size):
-        held.difference_update(queue[start : start + batch_size])
+    pods = filter(None, (cluster.store.get(PODS, key) for key in queue if last))
+    late = {pod.key for pod in pods if find_workload(cluster.store, pod.get_object()) == last}
+    early = [key for key in queue if key not in late]
+    batch_size = len(early) // _MAX_BATCHES + 1
+    batches = [set(early[start : start + batch_size]) for start in range(0, len(early), batch_size)]
+    for batch in filter(None, (*batches, late)):
+        held.difference_update(batch)
         await cluster.clock.advance(MAX_BACKOFF)
     cluster.scheduler.hold_back(cluster.has_given_up_preempting)
 

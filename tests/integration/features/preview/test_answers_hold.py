@@ -196,6 +196,19 @@ def test_explain_names_the_race_between_pending_pods_for_a_new_node():
     assert "the pods of several workloads race for their room" in answer.stderr
 
 
+@pytest.mark.parametrize(
+    "sizes",
+    [{"own": "9Gi", "rival": "9Gi"}, {"own": "5Gi", "small": "4Gi", "large": "9Gi"}],
+    ids=["equal", "between"],
+)
+def test_explain_names_the_race_that_a_pod_loses_only_by_coming_last(sizes):
+    existing = [build_workload("Pod", name, size) for name, size in {"old": "14Gi", **sizes}.items()]
+    answer = ask_about(Scenario(KUBERNETES, [MACHINE], existing, []), "--explain", "own")
+    assert "board" not in list_remedies(answer)
+    assert "delete" not in list_remedies(answer)
+    assert "the pods of several workloads race for their room" in answer.stderr
+
+
 def test_explain_does_not_advise_freeing_room_for_which_another_pod_preempts_forever():
     # The daemon pod always returns to its node, so `large` never runs, and keeps its nomination.
     existing = [

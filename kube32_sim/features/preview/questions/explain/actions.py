@@ -60,8 +60,11 @@ async def make_changes(
     manifests: Sequence[Manifest],
     *,
     order: ArrivalOrder,
+    last: Workload | None = None,
 ) -> Sequence[Manifest]:
     """Make changes for a pod of a workload, let the copy settle, and return the manifests that are then to be applied.
+
+    The pending pods get to any new room in the given `order`, other than those of the workload `last`.
 
     Raises:
         ApiError: The API server rejects a change.
@@ -82,10 +85,10 @@ async def make_changes(
         if change.fixed_node:
             await _fix_node(cluster, change.fixed_node)
         if change.new_node:
-            await add_nodes(cluster, {change.target.removeprefix("node/"): change.new_node}, order)
+            await add_nodes(cluster, {change.target.removeprefix("node/"): change.new_node}, order, last=last)
     if holds_pods:
         await cluster.settle()
-        await schedule_by_size(cluster, order)
+        await schedule_by_size(cluster, order, last=last)
     if any(change.edit for change in changes):
         own = next(
             (item for item in manifests if Workload(item.namespace, f"{item.kind}/{item.name}") == workload), None

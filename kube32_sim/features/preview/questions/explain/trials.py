@@ -15,7 +15,12 @@ from kube32_sim.apis.core.pod.state import is_active
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.accounting.census import Fate, take_census
 from kube32_sim.features.preview.cluster_copy.change_log import find_workload, list_workload_pods
-from kube32_sim.features.preview.cluster_copy.new_nodes import ArrivalOrder, has_daemon_race, list_arrival_orders
+from kube32_sim.features.preview.cluster_copy.new_nodes import (
+    ArrivalOrder,
+    has_daemon_race,
+    has_pending_rivals,
+    list_arrival_orders,
+)
 from kube32_sim.features.preview.cluster_copy.pod_roles import describe_startup_problem, is_tied_to_node
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.cluster_copy.waiting_pods import list_contested_boards, list_waiting_pods
@@ -41,6 +46,13 @@ class TrialResult(NamedTuple):
     victims: tuple[str, ...]
     helped: int
     still_pending: int
+
+
+class _Arrival(NamedTuple):
+    """The order in which pending pods get to new room, and the workload whose pods come last despite that order."""
+
+    order: ArrivalOrder
+    last: Workload | None = None
 
 
 class SuggestionTrials:
@@ -88,32 +100,34 @@ class SuggestionTrials:
     async def run(self, changes: Sequence[ProposedChange]) -> TrialResult | None:
         """Return what the changes achieve, or None unless more pods of the workload then run, without harm."""
         adds_node = any(change.new_node for change in changes)
+        frees_room = any(change.fixed_node or change.deleted_pod for change in changes)
         orders = list_arrival_orders(self._cluster)
         if not adds_node:
-            frees_room = any(change.fixed_node or change.deleted_pod for change in changes)
             orders = [ArrivalOrder.DAEMONS_FIRST, *(order for order in orders if frees_room and order.is_by_size)]
+        arrivals = list(map(_Arrival, orders))
+        if (adds_node or frees_room) and has_pending_rivals(self._cluster, self._workload):
+            # No order by size puts the workload behind a rival of its own size, or behind both smaller and larger ones.
+            arrivals.append(_Arrival(ArrivalOrder.LARGE_PENDING_FIRST, last=self._workload))
         paces = (False, True) if races_with_controllers(self._cluster, self._manifests) else (False,)
         results: list[TrialResult] = []
-        for order, in_turn in product(orders, paces):
-            result = await self._try(changes, order, in_turn=in_turn)
+        for arrival, in_turn in product(arrivals, paces):
+            result = await self._try(changes, arrival, in_turn=in_turn)
             if result is not None:
                 results.append(result)
                 continue
-            if adds_node and order is not ArrivalOrder.DAEMONS_FIRST and has_daemon_race(self._cluster):
+            if adds_node and arrival.order is not ArrivalOrder.DAEMONS_FIRST and has_daemon_race(self._cluster):
                 self.lost_race = Kind.DAEMON_RACE
-            elif adds_node and (results or (len(paces) > 1 and await self._try(changes, order, in_turn=True))):
+            elif adds_node and (results or (len(paces) > 1 and await self._try(changes, arrival, in_turn=True))):
                 self.lost_race = self.lost_race or Kind.ROOM_RACE
             return None
         victims = dict.fromkeys(victim for result in results for victim in result.victims)
         return max(results, key=lambda result: result.still_pending)._replace(victims=tuple(victims))
 
-    async def _try(
-        self, changes: Sequence[ProposedChange], order: ArrivalOrder, *, in_turn: bool
-    ) -> TrialResult | None:
+    async def _try(self, changes: Sequence[ProposedChange], arrival: _Arrival, *, in_turn: bool) -> TrialResult | None:
         if in_turn not in self._baselines:
             self._baselines[in_turn] = await self._measure_baseline(in_turn=in_turn)
         async with self._cluster.trial():
-            return await self._rehearse(changes, order, in_turn=in_turn)
+            return await self._rehearse(changes, arrival, in_turn=in_turn)
 
     async def _measure_baseline(self, *, in_turn: bool) -> Counter[Workload]:
         """Return the number of running pods of each other workload to which the unchanged manifests give a node."""
@@ -145,11 +159,13 @@ class SuggestionTrials:
         return any(self._count_running_pods(workload) < baseline[workload] for workload in baseline.keys() - named)
 
     async def _rehearse(
-        self, changes: Sequence[ProposedChange], order: ArrivalOrder, *, in_turn: bool
+        self, changes: Sequence[ProposedChange], arrival: _Arrival, *, in_turn: bool
     ) -> TrialResult | None:
         cluster = self._cluster
         try:
-            manifests = await make_changes(cluster, changes, self._pod, self._workload, self._manifests, order=order)
+            manifests = await make_changes(
+                cluster, changes, self._pod, self._workload, self._manifests, order=arrival.order, last=arrival.last
+            )
         except (ApiError, InapplicableChangeError):
             cluster.scheduler.hold_back(cluster.has_given_up_preempting)  # The end of a trial does not release pods.
             return None
