@@ -231,6 +231,16 @@ def test_explain_does_not_advise_a_rollout_whose_pods_race_with_another_on_their
     assert not check_explain(Scenario({"strict": True}, [BOARD], existing, [])).startswith("wrong")
 
 
+def test_explain_does_not_advise_recreating_a_waiting_pod_whose_room_a_pending_one_takes_meanwhile():
+    existing = [
+        with_limit(build_workload("DaemonSet", "agent", "30Ki"), "50Ki"),
+        build_workload("Pod", "waiting", "160Ki"),
+        build_workload("Deployment", "pending", "90Ki"),
+    ]
+    answer = ask_about(Scenario({"firmware": "0.1"}, [BOARD], existing, []), "--explain", "waiting")
+    assert "request 10Ki less memory" not in [change["text"] for change in answer.status["changes"]]
+
+
 def test_explain_does_not_count_on_an_early_report_of_a_strict_board():
     # Until n1 reports `bare`, n0 scores higher for a request of 10Ki, but has no room for the pod's runtime.
     old = build_workload("Deployment", "old", "40Ki", 3, WASM_IMAGE, nodeSelector={HOSTNAME: "n0"})

@@ -10,7 +10,7 @@ from kube32_controllers.common.util.source import to_resource
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.group_resources import NODES, PODS, QUOTAS
-from kube32_sim.apimachinery.meta import get_conditions, get_name, get_namespaced_name
+from kube32_sim.apimachinery.meta import get_conditions, get_controller_of, get_name, get_namespaced_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.prepare import unmerge_label_keys
 from kube32_sim.apis.core.pod.validation.annotations import DELETION_COST
@@ -143,7 +143,8 @@ async def _update_workload(
 
 async def _replace_pod(cluster: ClusterCopy, pod: JsonObject, changes: Sequence[ProposedChange]) -> None:
     """Pass the changed pod through admission. Its controller does not run in between, and so does not notice."""
-    if cluster.store.get(PODS, get_namespaced_name(pod)) is None:
+    stored = cluster.store.get(PODS, get_namespaced_name(pod))
+    if stored is None:
         raise InapplicableChangeError
     resolved = ("priority", "preemptionPolicy", "overhead")
     spec = {name: value for name, value in _edit(pod, changes)["spec"].items() if name not in resolved}
@@ -151,6 +152,8 @@ async def _replace_pod(cluster: ClusterCopy, pod: JsonObject, changes: Sequence[
     unmerge_label_keys(new)
     await cluster.store.delete(PODS, get_namespaced_name(pod), lambda current: None)
     await _release_quotas(cluster, pod)
+    if stored.get_field_value("spec.nodeName") and get_controller_of(pod) is None:
+        await cluster.settle()  # Pending pods can take its room before the user has created it again.
     await cluster.client.create(POD_RESOURCE, pod["metadata"]["namespace"], new)
 
 
