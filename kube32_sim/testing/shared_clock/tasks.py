@@ -169,6 +169,9 @@ def watch_tasks(find_crashes: Callable[[], TaskCrashes | None]) -> None:
             future = function(*awaitables, **named)
             if awaitables and (crashes := find_crashes()):
                 future.add_done_callback(crashes.note_end)
+                # `gather` retrieves these only once all are done, and a script's stop may come first.
+                for child in future._children if named.get("return_exceptions") else ():  # type: ignore[attr-defined]
+                    child.add_done_callback(lambda done: done.cancelled() or done.exception())
             return future
 
         return call_and_watch

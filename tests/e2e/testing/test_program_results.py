@@ -58,6 +58,9 @@ async def gathered_and_cancelled():
     asyncio.gather(asyncio.sleep(1e6)).cancel()
     await asyncio.sleep(10)
 
+async def gathered_until_stop():
+    await asyncio.gather(crash(), asyncio.sleep(1e6), return_exceptions=True)
+
 async def shielded_and_dropped():
     asyncio.shield(crash())
     await asyncio.sleep(1e6)
@@ -232,11 +235,11 @@ def assert_crashed(result: pytest.RunResult, names: Sequence[str], reason: str =
 def test_crashed_task_fails_the_test_unless_its_exception_is_retrieved(shared: Suite, program: str) -> None:
     dropped = ["dropped", "gathered_and_dropped", "shielded_and_dropped", "in_server"]
     crashing = [*dropped, "kept_until_return", "kept_until_stop"]
-    retrieved = ["retrieved_late", "retrieved_at_stop", "shielded_and_awaited"]
+    retrieved = ["retrieved_late", "retrieved_at_stop", "shielded_and_awaited", "gathered_until_stop"]
     harmless = [*retrieved, "gathered_and_cancelled", "crashing_at_stop", "exit_in_task"]
     result = run_programs(shared, program, crashing + harmless)
     # A program that keeps a task is judged at its stop, which is part of the teardown.
-    result.assert_outcomes(failed=4, errors=2, passed=8)
+    result.assert_outcomes(failed=4, errors=2, passed=9)
     assert_crashed(result, crashing)
 
 
