@@ -39,6 +39,7 @@ def read_bytes(file: str | Path, *, may_time_out: bool = False) -> bytes:
         file: A path, which may start with `~`. The string `-` means standard input.
         may_time_out: Give up on a pipe that sends nothing, instead of waiting for a slow command such as `helm`.
     """
+    check_file_size(file)
     if may_time_out and file != STDIN and sys.platform != "win32":
         with _convert_os_errors():
             return b"".join(limit_size(read_chunks_with_timeout(os.path.expanduser(file))))
@@ -80,10 +81,22 @@ def limit_size(chunks: Iterable[bytes], max_bytes: int = MAX_FILE_BYTES) -> list
     size = 0
     for chunk in chunks:
         size += len(chunk)
-        if size > max_bytes:
-            raise InputError(f"the content is larger than the limit of {max_bytes >> 20} MiB")
+        _check_size(size, max_bytes)
         collected.append(chunk)
     return collected
+
+
+def check_file_size(file: str | Path, max_bytes: int = MAX_FILE_BYTES) -> None:
+    """Raise InputError if a file is too large, without reading it. A pipe passes, so `limit_size` is still needed."""
+    if file != STDIN:
+        with _convert_os_errors():
+            size = os.path.getsize(os.path.expanduser(file))
+        _check_size(size, max_bytes)
+
+
+def _check_size(size: int, max_bytes: int) -> None:
+    if size > max_bytes:
+        raise InputError(f"the content is larger than the limit of {max_bytes >> 20} MiB")
 
 
 def decode_text(data: bytes) -> str:

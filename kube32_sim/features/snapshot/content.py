@@ -12,6 +12,7 @@ from itertools import chain
 from kube32_sim.apimachinery.inputs.text import (
     MAX_FILE_BYTES,
     InputError,
+    check_file_size,
     decode_chunks,
     limit_size,
     open_input,
@@ -42,15 +43,17 @@ def read_content(file: str) -> bytes:
     content = BytesIO()
     with open_input(file) as stream:
         try:
-            content.writelines(map(str.encode, _decode_within_limits(read_chunks(stream))))
+            content.writelines(map(str.encode, _decode_within_limits(file, read_chunks(stream))))
         except (gzip.BadGzipFile, EOFError, zlib.error) as error:
             raise InputError(f"the gzip data is corrupt: {error}") from None
     return content.getvalue()
 
 
-def _decode_within_limits(chunks: Iterator[bytes]) -> Iterator[str]:
+def _decode_within_limits(file: str, chunks: Iterator[bytes]) -> Iterator[str]:
     first = next(chunks)
     max_bytes = MAX_EXPORT_BYTES
+    if not is_snapshot(first):
+        check_file_size(file, max_bytes)
     if first.startswith(GZIP_MAGIC):
         compressed = b"".join(limit_size(chain([first], chunks), max_bytes))
         max_bytes = min(_BASE_DECOMPRESSED_BYTES + _MAX_COMPRESSION_RATIO * len(compressed), max_bytes)

@@ -10,7 +10,8 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.inputs.text import InputError
+from kube32_sim.apimachinery.inputs import text as text_input
+from kube32_sim.apimachinery.inputs.text import InputError, read_bytes
 from kube32_sim.apimachinery.serializer.field_validation import format_unknown_field
 from kube32_sim.apiserver.authentication.authenticator import read_tokens
 from kube32_sim.apiserver.endpoints.responses import build_warning_header
@@ -113,6 +114,16 @@ def test_only_a_snapshot_may_exceed_the_limit_of_exports(
     path.write_bytes(compress(line * 30_000))
     with pytest.raises(InputError, match="larger than the limit of 1 MiB"):
         content.read_content(str(path))
+
+
+@pytest.mark.parametrize(("read", "module"), [(read_bytes, text_input), (content.read_content, content)])
+def test_file_past_the_limit_is_refused_without_collecting_it(tmp_path, monkeypatch, read, module) -> None:
+    monkeypatch.setattr(module, "limit_size", lambda *_: pytest.fail("the content was collected"))
+    path = tmp_path / "large"
+    with path.open("wb") as file:
+        file.truncate(content.MAX_EXPORT_BYTES + 1)
+    with pytest.raises(InputError, match="larger than the limit of"):
+        read(str(path))
 
 
 def test_header_of_a_snapshot_does_not_admit_endless_other_text(
