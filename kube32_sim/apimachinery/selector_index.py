@@ -39,6 +39,8 @@ class SelectorIndex(Generic[K]):
 
     def match(self, namespace: str, labels: Labels) -> list[K]:
         """Return the keys of a namespace's selectors that match, in the order in which the keys were added."""
+        if not self._buckets:
+            return []
         buckets = (self._buckets.get((namespace, label), {}) for label in (None, *labels.items()))
         keys = [key for bucket in buckets for key, selector in bucket.items() if selector.matches(labels)]
         return sorted(keys, key=self._positions.__getitem__)

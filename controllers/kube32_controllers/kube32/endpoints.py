@@ -172,8 +172,10 @@ class ComputedEndpoints:
             self._track_service(event.stored)
 
     def _on_pod_changed(self, event: Event) -> None:
-        states = [event.stored] if event.previous is None else [event.stored, event.previous]
-        keys = (key for state in states for key in self._selectors.match(state.namespace, state.labels))
+        pod, previous = event.stored, event.previous
+        keys = self._selectors.match(pod.namespace, pod.labels)
+        if previous is not None and previous.labels != pod.labels:
+            keys += self._selectors.match(pod.namespace, previous.labels)
         for key in dict.fromkeys(keys):
             if self._services[key].handle_pod_event(event):
                 self._mark_dirty(key)
