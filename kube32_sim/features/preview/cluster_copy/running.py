@@ -125,6 +125,7 @@ class ClusterCopy:
     Attributes:
         scope: The part that runs. Like `loaded` and `backends`, it is available after `load`.
         binds_daemon_pods: See `ControlPlaneSpec`.
+        scores_by_reports: A board's score changes when it reports the pods that it has started.
         reserved_names: The (namespace, name) pairs that generated pod names must avoid.
         on_webhook: Answers in place of each matching admission webhook.
         on_pod_created: Called with 1 for each new pod.
@@ -149,12 +150,15 @@ class ClusterCopy:
         self.on_pod_created: Callable[[int], object] = int
         algorithm = create_algorithm(profile, state.scheduler_config, state.firmware, strict=self.is_strict)
         self.binds_daemon_pods = self.profile == state.server_profile and self.profile.overrides_scheduler
+        has_boards = any(map(reports_free_resources, state.nodes))
+        self.scores_by_reports = has_boards and algorithm.model.policy.scores_by_allocatable
         spec = ControlPlaneSpec(
             profile=self.profile,
             algorithm=algorithm,
             binds_daemon_pods=self.binds_daemon_pods,
             # Where a victim's replacement goes depends on whether the preemptor has started on its board by then.
-            delays_pods=algorithm.model.counts_charges and any(map(reports_free_resources, state.nodes)),
+            # And a board that started a pod at once could report it before the next controller's turn in the same pass.
+            delays_pods=(has_boards and algorithm.model.counts_charges) or self.scores_by_reports,
             is_simulator=bool(state.server_profile),
             is_strict=self.is_strict,
             firmware=state.firmware,

@@ -251,6 +251,16 @@ def test_explain_does_not_count_on_an_early_report_of_a_strict_board():
     assert check_explain(Scenario({"strict": True}, [BOARD, build_node("n1", "esp32")], [old], manifests)) == "yes"
 
 
+def test_nodes_needed_does_not_count_on_a_report_of_a_new_board_between_two_controllers():
+    # Only once its board has reported the limit of a `web` pod does the scheduler keep `batch` away from it.
+    existing = [build_workload("Pod", "old", "130Ki"), build_workload("Pod", "full", "100Ki")]
+    manifests = [
+        with_limit(build_workload("Deployment", "web", "40Ki", 3), "100Ki"),
+        build_workload("Job", "batch", "40Ki", 3),
+    ]
+    assert check_nodes_needed(Scenario({}, [BOARD, build_node("n1", "cardputer")], existing, manifests)) == "yes"
+
+
 def test_explain_does_not_advise_freeing_room_for_which_pending_pods_race():
     cordoned = {**build_node("n1", "linux"), "spec": {"unschedulable": True}}
     sizes = {"old": "12Gi", "small": "7Gi", "large": "12Gi"}
