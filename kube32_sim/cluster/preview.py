@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import replace
 from functools import partial
 from typing import Any
@@ -30,6 +30,7 @@ from kube32_sim.cluster.initial_state import InitialState
 from kube32_sim.cluster.profile import Profile, resolve_profile
 from kube32_sim.features.preview.cluster_copy.control_plane import ControlPlaneSpec
 from kube32_sim.features.preview.cluster_copy.scope import RunScope
+from kube32_sim.features.preview.scheduling.boards import is_running
 from kube32_sim.features.preview.source.server_options import INHERITED_OPTIONS
 from kube32_sim.features.why.journal import Journal
 from kube32_sim.kubelet.node_types import NodeType
@@ -47,6 +48,8 @@ from kube32_sim.storage.objects import DecodeCache
 # A preview makes several passes over all new pods to describe them. With a server's small cache, each pass would decode
 # every pod again. This is enough for the 5,000 pods that a request to the API can have, and their nodes and workloads.
 MAX_DECODED_OBJECTS = 6000
+# An early report comes this long before a pass of the controllers, when the pods of the last second have started.
+_REPORT_LEAD_SECONDS = 0.25
 
 
 class PreviewControlPlane:
@@ -173,6 +176,28 @@ class PreviewControlPlane:
                 renewed["spec"] = {**renewed.get("spec", {}), **spec}
                 await store.update(LEASES, lease_key, lambda old: renewed)
         await self._kubelets.resume([(node, node_type)])
+
+    async def report_before_next_pass(self, boards: Collection[str]) -> None:
+        clock = self.registry.clock
+        # The copy advances by whole intervals, so the next pass is one interval away.
+        await clock.advance(self._options.reconcile_interval - _REPORT_LEAD_SECONDS)
+        for board in boards:
+            await self._report_free_resources(board)
+        await clock.advance(_REPORT_LEAD_SECONDS)
+
+    async def _report_free_resources(self, board: str) -> None:
+        stored = self.store.get(NODES.group_resource, board)
+        node_type = self._node_types.get(stored.uid) if stored else None
+        if stored is None or node_type is None or not node_type.reports_free_resources:
+            return
+        platform = select_platform(node_type, self._kubelet_rules)
+        ledger = platform.create_ledger()
+        pods = (pod.get_object() for pod in self.store.list_by_field(PODS, "spec.nodeName", board))
+        free = ledger.compute_allocatable(map(ledger.restore, filter(is_running, pods)))
+        node = stored.copy()
+        heartbeat = platform.node_builder.build_heartbeat_patch(free, node, self.registry.clock.now())
+        node["status"]["allocatable"] = {**node["status"].get("allocatable", {}), **heartbeat["allocatable"]}
+        await self.store.update(stored.group_resource, board, lambda old: node, force=True)
 
     async def stop(self) -> None:
         if self._kubelets is not None:

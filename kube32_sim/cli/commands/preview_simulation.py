@@ -36,10 +36,11 @@ from kube32_sim.features.preview.output.placements import render_document
 from kube32_sim.features.preview.output.warnings import Verdict, format_warnings
 from kube32_sim.features.preview.questions.apply.placements import PlacementReporter, report_moved_victims
 from kube32_sim.features.preview.questions.apply.prediction import (
+    REPORT_RACE,
     check_manifests,
     count_requested_pods,
+    list_other_paces,
     predict,
-    races_with_controllers,
 )
 from kube32_sim.features.preview.questions.board_overhead import apply_board_rules
 from kube32_sim.features.preview.questions.drain import drain_nodes, select_nodes
@@ -136,18 +137,22 @@ async def _answer(
         report_moved_victims(cluster, (item for item in prediction.placements if item is not placement))
         return await _explain(parsed, cluster, placement, manifests, prediction)
     answer = await _take_nodes_away(parsed, cluster, prediction)
-    if answer.problems or not races_with_controllers(cluster, manifests):
+    if answer.problems:
         return answer
-    # If the controllers keep up with kubectl, the pods can get other nodes, whose loss then has another outcome.
-    async with reopen_copy(cluster, manifests) as copy:
-        in_turn = await predict(copy, manifests, scripts=False, in_turn=True)
-        if _count_placements(in_turn) == _count_placements(prediction):
-            return answer
-        other = await _take_nodes_away(parsed, copy, in_turn)
-    if other.is_no == answer.is_no:
-        return answer
-    no = answer if answer.is_no else other
-    return no._replace(problems=[*no.problems, _APPLY_RACE])
+    # At another pace, the pods can get other nodes, whose loss then has another outcome.
+    tried = [_count_placements(prediction)]
+    for pace in list_other_paces(cluster, manifests):
+        async with reopen_copy(cluster, manifests) as copy:
+            other_prediction = await predict(copy, manifests, scripts=False, pace=pace)
+            placements = _count_placements(other_prediction)
+            if placements in tried:
+                continue
+            tried.append(placements)
+            other = await _take_nodes_away(parsed, copy, other_prediction)
+        if other.is_no != answer.is_no:
+            no = answer if answer.is_no else other
+            return no._replace(problems=[*no.problems, REPORT_RACE if pace.early_groups else _APPLY_RACE])
+    return answer
 
 
 def _count_placements(prediction: Prediction) -> Counter[tuple[Workload, str]]:

@@ -94,6 +94,12 @@ class Kind(Enum):
         "a race between workloads",
         "new nodes may not help {objects}, because the pods of several workloads race for their room",
     )
+    REPORT_RACE = Definition(
+        Severity.REASON,
+        "a race with the reports of boards",
+        "new nodes may not help {objects}, because the controllers race with the status reports of the boards that get "
+        "the bare Pods; apply the Pods first, and ask again",
+    )
     REPLACEMENT_RACE = Definition(
         Severity.REASON,
         "a race between replacements",

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from typing import Protocol
 
@@ -68,6 +68,9 @@ class ControlPlane(Protocol):
 
     async def start_kubelet(self, node: str) -> None:
         """Start the kubelet of a node, unless it is running or the node does not exist."""
+
+    async def report_before_next_pass(self, boards: Collection[str]) -> None:
+        """Advance to the controllers' next pass. Just before it, the boards report what their running pods leave."""
 
     async def stop(self) -> None:
         """Stop the controllers and kubelets."""

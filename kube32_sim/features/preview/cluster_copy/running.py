@@ -347,6 +347,10 @@ class ClusterCopy:
             self._worker = self.clock.spawn(self._run_deferred(), "preview worker")
         await self.clock.settle()
 
+    async def report_before_next_pass(self, boards: Collection[str]) -> None:
+        """Run until the next pass of kube32's controllers, and have the boards report their status just before it."""
+        await self._control_plane.report_before_next_pass(boards)
+
     async def settle(self, quiet_period: float = QUIET_PERIOD, until: Callable[[], bool] = bool) -> None:
         """Run until nothing has changed for `quiet_period` seconds, or longer if something is being waited for.
 

@@ -23,10 +23,11 @@ from kube32_sim.features.preview.cluster_copy.pod_roles import (
 )
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.cluster_copy.waiting_pods import move_pods
+from kube32_sim.features.preview.questions.apply.pace import DEFAULT_PACE, Pace
 from kube32_sim.features.preview.questions.apply.placements import (
     PlacementReporter,
 )
-from kube32_sim.features.preview.questions.apply.prediction import predict, races_with_controllers
+from kube32_sim.features.preview.questions.apply.prediction import list_other_paces, predict
 from kube32_sim.features.preview.questions.survive import FailureAnalysis
 from kube32_sim.storage.objects import StoredObject
 
@@ -35,10 +36,10 @@ MAX_NODES = 2048
 
 
 class Timing(NamedTuple):
-    """One outcome of the races in a cluster. `in_turn` means that the controllers keep up with kubectl."""
+    """One outcome of the races in a cluster."""
 
     order: ArrivalOrder = ArrivalOrder.DAEMONS_FIRST
-    in_turn: bool = False
+    pace: Pace = DEFAULT_PACE
 
 
 class _Gain(NamedTuple):
@@ -218,9 +219,9 @@ class NodeSearch:
             gains = {}
             for order in self._orders:
                 gain = gains[Timing(order)] = await self._rehearse(nodes, Timing(order))
-                if gain.is_enough and races_with_controllers(self._cluster, self.manifests):
-                    in_turn = Timing(order, in_turn=True)
-                    gains[in_turn] = await self._rehearse(nodes, in_turn)
+                for pace in list_other_paces(self._cluster, self.manifests) if gain.is_enough else ():
+                    timing = Timing(order, pace)
+                    gains[timing] = await self._rehearse(nodes, timing)
             worst = min(gains, key=gains.__getitem__)
             self._gains[key] = gains[worst]
             if not gains[worst].is_enough and any(gain.is_enough for gain in gains.values()):
@@ -234,7 +235,7 @@ class NodeSearch:
             is_complete = not await self.add(nodes, timing.order)
             logs = [cluster.experiment.log]
             if self.manifests:
-                prediction = await predict(cluster, self.manifests, scripts=False, in_turn=timing.in_turn)
+                prediction = await predict(cluster, self.manifests, scripts=False, pace=timing.pace)
                 logs.append(cluster.experiment.log)
                 is_complete &= not prediction.list_problems() and not list_lost_victims(cluster)
             gain = self._measure(logs, is_complete=is_complete)

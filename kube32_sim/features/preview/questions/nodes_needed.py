@@ -32,12 +32,13 @@ from kube32_sim.features.preview.cluster_copy.pod_roles import (
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.cluster_copy.waiting_pods import list_stuck_pods, list_waiting_pods, needs_moving
 from kube32_sim.features.preview.questions.apply.containers import check_containers
+from kube32_sim.features.preview.questions.apply.pace import DEFAULT_PACE
 from kube32_sim.features.preview.questions.apply.placements import (
     PlacementReporter,
     report_moved_victims,
     report_reasons,
 )
-from kube32_sim.features.preview.questions.apply.prediction import Application, predict
+from kube32_sim.features.preview.questions.apply.prediction import Application, list_other_paces, predict
 from kube32_sim.features.preview.questions.node_search import (
     MAX_NODES,
     NodeSearch,
@@ -114,10 +115,15 @@ async def count_needed_nodes(
     # `list_node_templates` groups nodes by the labels that pending pods select. Call it on `cluster`, because the
     # manifests have not been applied to `fresh`, which therefore lacks their pending pods.
     waiting = list_stuck_pods(cluster)
-    kinds = list_node_templates(cluster, waiting) if result.unplaced else ()
+    # Pods that fit without a new node may need one if a board reports early.
+    may_need_first_node = not new_nodes and any(pace.early_groups for pace in list_other_paces(cluster, manifests))
+    kinds = list_node_templates(cluster, waiting) if result.unplaced or may_need_first_node else ()
     templates = [item for item in (*kinds, *new_nodes.values()) if item.name not in new_nodes]
     plenty = _count_plenty_of_nodes(cluster, len({item.name for item in templates})) if templates else 0
-    has_another_chance = bool(depends_on_order or plenty or waiting) if result.unplaced else bool(new_nodes)
+    if result.unplaced:
+        has_another_chance = bool(depends_on_order or plenty or waiting)
+    else:
+        has_another_chance = bool(new_nodes) or may_need_first_node
     if not has_another_chance:
         return result
 
@@ -205,12 +211,12 @@ async def _carry_out(cluster: ClusterCopy, search: NodeSearch, nodes: Mapping[st
     lost = await search.add(nodes, timing.order)
     pending += (record.latest for record in cluster.experiment.log.created.values() if not record.is_deleted)
     application = Application(cluster, search.manifests, expects_room=True)
-    await application.run(in_turn=timing.in_turn)
+    await application.run(pace=timing.pace)
     pending += list_pending(cluster)  # The manifests may have preempted pods, whose replacements need room too.
     result = await _describe(cluster, application, pending, nodes)
     unplaced = list(dict.fromkeys((*result.unplaced, *lost)))
     if losing:
-        kind = Kind.DAEMON_RACE if has_race and not losing.in_turn else Kind.ROOM_RACE
+        kind = Kind.DAEMON_RACE if has_race and losing.pace == DEFAULT_PACE else losing.pace.race
         cluster.warnings.add(kind, unplaced or "all pods")
     return replace(result, unplaced=unplaced, must_arrive_together=has_race, pods_to_move=search.pods_to_move)
 

@@ -11,6 +11,7 @@ from tests.integration.features.preview.acting.questions import (
     check_nodes_needed,
     check_nodes_to_survive,
     check_random_question,
+    has_all_pods,
 )
 from tests.integration.features.preview.acting.scenarios import (
     CONTROL_PLANE,
@@ -18,6 +19,7 @@ from tests.integration.features.preview.acting.scenarios import (
     SETUPS,
     WASM_IMAGE,
     Scenario,
+    apply,
     build_node,
     build_workload,
     get_pod_spec,
@@ -259,6 +261,82 @@ def test_nodes_needed_does_not_count_on_a_report_of_a_new_board_between_two_cont
         build_workload("Job", "batch", "40Ki", 3),
     ]
     assert check_nodes_needed(Scenario({}, [BOARD, build_node("n1", "cardputer")], existing, manifests)) == "yes"
+
+
+def build_report_race(*later) -> Scenario:
+    """Return a scenario in which `small` goes to n1, unless n0 has reported `bare`, which raises its score."""
+    old = build_workload("Deployment", "old", "100Ki", nodeSelector={HOSTNAME: "n1"})
+    manifests = [build_workload("Pod", "bare", "80Ki"), build_workload("Deployment", "small", "40Ki"), *later]
+    return Scenario({}, [BOARD, build_node("n1", "esp32")], [old], manifests)
+
+
+def holds_at_every_moment(scenario: Scenario) -> bool:
+    """Apply the file at each half second of the ten between two reports, and return whether its pods always run."""
+    for half_seconds in range(20):
+        with scenario.start() as cluster:
+            cluster.advance(half_seconds / 2)
+            apply(cluster, scenario.manifests)
+            if not has_all_pods(cluster, scenario.manifests):
+                return False
+    return True
+
+
+PINNED = build_workload("Deployment", "pinned", "100Ki", nodeSelector={HOSTNAME: "n0"})
+REPORT_RACE = "the controllers race with the status reports of the boards"
+
+
+@pytest.mark.slow
+def test_report_of_a_board_decides_whether_a_file_fits_in_a_running_cluster():
+    assert not holds_at_every_moment(build_report_race(PINNED))
+
+
+def test_preview_names_the_race_with_the_report_of_a_board():
+    answer = ask_about(build_report_race(PINNED))
+    assert not answer.is_yes
+    assert REPORT_RACE in answer.stderr
+
+
+def test_preview_is_yes_if_the_report_of_a_board_only_changes_the_node_of_a_pod():
+    assert ask_about(build_report_race()).is_yes
+
+
+def test_preview_names_the_race_with_the_report_of_only_one_of_two_boards():
+    # n1 has more room for `small` if both boards report their bare pod, and also if neither does.
+    manifests = [
+        build_workload("Pod", "first", "80Ki", nodeSelector={HOSTNAME: "n0"}),
+        build_workload("Pod", "second", "60Ki", nodeSelector={HOSTNAME: "n1"}),
+        build_workload("Deployment", "small", "40Ki"),
+        PINNED,
+    ]
+    answer = ask_about(Scenario({}, [BOARD, build_node("n1", "esp32")], [], manifests))
+    assert not answer.is_yes
+    assert REPORT_RACE in answer.stderr
+
+
+def test_nodes_needed_allows_for_an_early_report_of_a_board():
+    answer = ask_about(build_report_race(PINNED), "--nodes-needed")
+    assert answer.is_yes
+    assert answer.status["nodesNeeded"]["total"] == 1
+
+
+def test_explain_does_not_advise_a_request_that_fits_only_if_no_board_reports_early():
+    too_large = build_workload("Deployment", "pinned", "130Ki", nodeSelector={HOSTNAME: "n0"})
+    changes = ask_about(build_report_race(too_large), "--explain", "pinned-0").status["changes"]
+    assert "request 10Ki less memory" not in [change["text"] for change in changes]
+
+
+def test_drain_names_the_race_with_the_report_of_a_board():
+    # `small` goes to n1, unless n0 has reported `bare`. It then takes the room that `old` needs to leave n2.
+    nodes = [build_node(name, "esp32") for name in ("n0", "n1", "n2")]
+    existing = [
+        build_workload("Pod", "first", "10Ki", nodeSelector={HOSTNAME: "n0"}),
+        build_workload("Pod", "second", "105Ki", nodeSelector={HOSTNAME: "n1"}),
+        build_workload("Deployment", "old", "110Ki"),
+    ]
+    manifests = [build_workload("Pod", "bare", "70Ki"), build_workload("Deployment", "small", "40Ki")]
+    answer = ask_about(Scenario({}, nodes, existing, manifests), "--drain", "n2")
+    assert not answer.is_yes
+    assert REPORT_RACE in answer.stderr
 
 
 def test_explain_does_not_advise_freeing_room_for_which_pending_pods_race():

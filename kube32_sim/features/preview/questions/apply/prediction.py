@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from kube32_sim.apimachinery.group_resources import CRD_KIND, PODS
 from kube32_sim.apimachinery.meta import get_conditions, get_namespaced_name, get_nested
@@ -15,6 +15,7 @@ from kube32_sim.features.preview.accounting.census import take_census
 from kube32_sim.features.preview.accounting.services import iter_service_failures
 from kube32_sim.features.preview.cluster_copy.change_log import find_workload, list_workload_pods
 from kube32_sim.features.preview.cluster_copy.loading import remove_deadline
+from kube32_sim.features.preview.cluster_copy.opening import reopen_copy
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.questions.apply.bystanders import BystanderCheck
 from kube32_sim.features.preview.questions.apply.containers import check_containers
@@ -25,6 +26,7 @@ from kube32_sim.features.preview.questions.apply.manifests import (
     list_hook_events,
     plan_release,
 )
+from kube32_sim.features.preview.questions.apply.pace import DEFAULT_PACE, Pace, list_report_paces
 from kube32_sim.features.preview.questions.apply.placements import PlacementReporter
 from kube32_sim.features.preview.questions.apply.warnings import (
     UPSTREAM_ONLY_KINDS,
@@ -41,6 +43,10 @@ from kube32_sim.features.preview.warnings import Kind
 from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
 from kube32_sim.storage.objects import StoredObject
 
+REPORT_RACE = (
+    "the controllers race with the status reports of the boards that get the bare Pods, and the answer depends on "
+    "which come first; apply the Pods first, and ask again"
+)
 _QUOTA_DELAY_MESSAGE = (
     "exceeds a quota until other pods are gone; a real controller retries with a growing delay, so the rollout may "
     "stall for many minutes; raise the quota"
@@ -93,30 +99,57 @@ async def predict(
     limit: int = 0,
     scripts: bool = True,
     is_partial: bool = False,
-    in_turn: bool = False,
+    pace: Pace = DEFAULT_PACE,
 ) -> Prediction:
     """Apply manifests to the copy, which keeps the result, and describe what happened.
 
     With `details`, each placement has the results of all nodes, or of the best `limit` nodes if that is not 0.
     With `scripts`, the containers of the new pods are run to see whether they fail, `BystanderCheck` runs, and
-    so does the check for a race for room. The trials of a search do without, and try both values of `in_turn` instead.
-    See `Audit` for `is_partial`, and `Applier.apply` for `in_turn`.
+    so do the checks for races, for which the copy must be unchanged. The trials of a search do without, and try
+    `list_other_paces` instead. See `Audit` for `is_partial`.
 
     Raises:
         PreviewError: The scheduling algorithm does not support a node or pod.
     """
     application = Application(cluster, manifests, is_partial=is_partial)
-    await application.run(details=details, limit=limit, in_turn=in_turn)
-    return await application.describe(scripts=scripts)
+    await application.run(details=details, limit=limit, pace=pace)
+    prediction = await application.describe(scripts=scripts)
+    if scripts and not prediction.rejections and await _depends_on_reports(cluster, manifests, prediction):
+        return replace(prediction, failures=[*prediction.failures, REPORT_RACE])
+    return prediction
 
 
-def races_with_controllers(cluster: ClusterCopy, manifests: Iterable[Manifest]) -> bool:
+async def _depends_on_reports(cluster: ClusterCopy, manifests: Sequence[Manifest], prediction: Prediction) -> bool:
+    """Return whether an early report of a board decides whether all new pods run."""
+    paces = list_report_paces(cluster, _list_workload_kinds(manifests))
+    if not paces:
+        return False
+    async with reopen_copy(cluster, manifests) as copy:
+        for pace in paces:
+            async with copy.trial():
+                other = await predict(copy, manifests, scripts=False, pace=pace)
+            if bool(other.list_failing_pods()) != bool(prediction.list_failing_pods()):
+                return True
+    return False
+
+
+def list_other_paces(cluster: ClusterCopy, manifests: Sequence[Manifest]) -> list[Pace]:
+    """Return the paces that can give the manifests' pods other nodes than the default one does."""
+    if _races_with_controllers(cluster, manifests):
+        return [Pace(in_turn=True)]
+    return list_report_paces(cluster, _list_workload_kinds(manifests))
+
+
+def _list_workload_kinds(manifests: Iterable[Manifest]) -> list[str]:
+    return [manifest.kind for manifest in manifests if is_workload(manifest)]
+
+
+def _races_with_controllers(cluster: ClusterCopy, manifests: Iterable[Manifest]) -> bool:
     """Return whether a controller may or may not create a workload's pods before kubectl sends the next workload.
 
     kube32's controllers wait for their next pass, and so always come last.
     """
-    kinds = [manifest.kind for manifest in manifests if is_workload(manifest)]
-    return cluster.is_upstream and any(kind != "Pod" for kind in kinds[:-1])
+    return cluster.is_upstream and any(kind != "Pod" for kind in _list_workload_kinds(manifests)[:-1])
 
 
 def _list_started_pods(cluster: ClusterCopy, placements: Iterable[Placement]) -> list[JsonObject]:
@@ -156,7 +189,7 @@ class Application:
     def rejections(self) -> Sequence[str]:
         return self._applier.rejections
 
-    async def run(self, *, details: bool = False, limit: int = 0, in_turn: bool = False) -> None:
+    async def run(self, *, details: bool = False, limit: int = 0, pace: Pace = DEFAULT_PACE) -> None:
         """Start an experiment, and apply the manifests between their hooks. See `predict` for the arguments."""
         cluster = self._cluster
         cluster.start_experiment(details=details, limit=limit)
@@ -170,11 +203,13 @@ class Application:
         if self._hook_failures:
             return
         await cluster.catch_up()
-        await applier.apply(release.main, in_turn=in_turn)
+        await applier.apply(release.main, in_turn=pace.in_turn)
         await _remove_job_deadlines(cluster, applier, release.main)
         # Carry over the errors of controllers that could not create pods before the change. They may be in a long
         # backoff, and would otherwise not report the error again in time.
         cluster.experiment.log.failed_creates |= self._earlier_failed_creates
+        if boards := pace.list_early_boards(obj for manifest, obj in applier.applied if not list_hook_events(manifest)):
+            await cluster.report_before_next_pass(boards)
         await cluster.settle()
         self._hook_failures = await _run_hooks(cluster, applier, release.after)
 
@@ -207,7 +242,7 @@ class Application:
         if cluster.is_upstream and not any(outcome.stuck for outcome in outcomes):
             failures += _iter_rollout_races(cluster)
         if scripts:
-            if races_with_controllers(cluster, self._manifests):
+            if _races_with_controllers(cluster, self._manifests):
                 failures += _iter_races_for_room(cluster, list(workloads), placements)
             failures += await check_containers(cluster, _list_started_pods(cluster, placements))
             await self._bystanders.report()

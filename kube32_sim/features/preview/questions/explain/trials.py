@@ -24,8 +24,9 @@ from kube32_sim.features.preview.cluster_copy.new_nodes import (
 from kube32_sim.features.preview.cluster_copy.pod_roles import describe_startup_problem, is_tied_to_node
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.cluster_copy.waiting_pods import list_contested_boards, list_waiting_pods
+from kube32_sim.features.preview.questions.apply.pace import DEFAULT_PACE, Pace
 from kube32_sim.features.preview.questions.apply.placements import PlacementReporter, count_desired_pods
-from kube32_sim.features.preview.questions.apply.prediction import predict, races_with_controllers
+from kube32_sim.features.preview.questions.apply.prediction import list_other_paces, predict
 from kube32_sim.features.preview.questions.explain.actions import InapplicableChangeError, get_owner, make_changes
 from kube32_sim.features.preview.questions.explain.pod_changes import ProposedChange
 from kube32_sim.features.preview.results import Placement, Prediction, Workload
@@ -87,7 +88,7 @@ class SuggestionTrials:
         self._problems = _list_other_problems(prediction).union(prediction.implied_failures)
         self._outages = set(explained.experiment.outages)
         self._contested_boards = list_contested_boards(cluster)
-        self._baselines: dict[bool, Counter[Workload]] = {}
+        self._baselines: dict[Pace, Counter[Workload]] = {}
         self.lost_race: Kind | None = None
 
     def can_delete(self, pod: JsonObject) -> bool:
@@ -108,34 +109,45 @@ class SuggestionTrials:
         if (adds_node or frees_room) and has_pending_rivals(self._cluster, self._workload):
             # No order by size puts the workload behind a rival of its own size, or behind both smaller and larger ones.
             arrivals.append(_Arrival(ArrivalOrder.LARGE_PENDING_FIRST, last=self._workload))
-        paces = (False, True) if races_with_controllers(self._cluster, self._manifests) else (False,)
+        other_paces = list_other_paces(self._cluster, self._manifests)
         results: list[TrialResult] = []
-        for arrival, in_turn in product(arrivals, paces):
-            result = await self._try(changes, arrival, in_turn=in_turn)
+        for arrival, pace in product(arrivals, (DEFAULT_PACE, *other_paces)):
+            result = await self._try(changes, arrival, pace=pace)
             if result is not None:
                 results.append(result)
                 continue
             if adds_node and arrival.order is not ArrivalOrder.DAEMONS_FIRST and has_daemon_race(self._cluster):
                 self.lost_race = Kind.DAEMON_RACE
-            elif adds_node and (results or (len(paces) > 1 and await self._try(changes, arrival, in_turn=True))):
-                self.lost_race = self.lost_race or Kind.ROOM_RACE
+            elif adds_node and results:
+                self.lost_race = self.lost_race or pace.race
+            elif adds_node:
+                self.lost_race = self.lost_race or await self._find_winnable_race(changes, arrival, other_paces)
             return None
         victims = dict.fromkeys(victim for result in results for victim in result.victims)
         return max(results, key=lambda result: result.still_pending)._replace(victims=tuple(victims))
 
-    async def _try(self, changes: Sequence[ProposedChange], arrival: _Arrival, *, in_turn: bool) -> TrialResult | None:
-        if in_turn not in self._baselines:
-            self._baselines[in_turn] = await self._measure_baseline(in_turn=in_turn)
-        async with self._cluster.trial():
-            return await self._rehearse(changes, arrival, in_turn=in_turn)
+    async def _find_winnable_race(
+        self, changes: Sequence[ProposedChange], arrival: _Arrival, paces: Iterable[Pace]
+    ) -> Kind | None:
+        """Return the warning for the first of the paces at which the changes help, if there is one."""
+        for pace in paces:
+            if await self._try(changes, arrival, pace=pace):
+                return pace.race
+        return None
 
-    async def _measure_baseline(self, *, in_turn: bool) -> Counter[Workload]:
+    async def _try(self, changes: Sequence[ProposedChange], arrival: _Arrival, *, pace: Pace) -> TrialResult | None:
+        if pace not in self._baselines:
+            self._baselines[pace] = await self._measure_baseline(pace=pace)
+        async with self._cluster.trial():
+            return await self._rehearse(changes, arrival, pace=pace)
+
+    async def _measure_baseline(self, *, pace: Pace) -> Counter[Workload]:
         """Return the number of running pods of each other workload to which the unchanged manifests give a node."""
         cluster = self._cluster
         if not self._manifests:
             return Counter()
         async with cluster.trial():
-            await predict(cluster, self._manifests, scripts=False, in_turn=in_turn)
+            await predict(cluster, self._manifests, scripts=False, pace=pace)
             placed = take_census(cluster).list_pods(Fate.PLACED)
             workloads = {find_workload(cluster.store, pod) for pod in placed} - {self._workload}
             return Counter({workload: self._count_running_pods(workload) for workload in workloads})
@@ -148,18 +160,18 @@ class SuggestionTrials:
         pods = list_workload_pods(store, owner) if owner else ()
         return sum(_runs(pod.get_object()) for pod in pods if not pod.deleting)
 
-    def _takes_room_of_others(self, changes: Sequence[ProposedChange], *, in_turn: bool) -> bool:
+    def _takes_room_of_others(self, changes: Sequence[ProposedChange], *, pace: Pace) -> bool:
         """Return whether a workload now runs fewer pods than with the manifests alone, and is not named for that."""
         cluster = self._cluster
         log = cluster.experiment.log
         victims = (log.deleted[uid] for uid in log.preemptors if uid in log.deleted)
         deleted = (change.deleted_pod for change in changes if change.deleted_pod)
         named = {find_workload(cluster.store, pod) for pod in (*victims, *deleted)}
-        baseline = self._baselines[in_turn]
+        baseline = self._baselines[pace]
         return any(self._count_running_pods(workload) < baseline[workload] for workload in baseline.keys() - named)
 
     async def _rehearse(
-        self, changes: Sequence[ProposedChange], arrival: _Arrival, *, in_turn: bool
+        self, changes: Sequence[ProposedChange], arrival: _Arrival, *, pace: Pace
     ) -> TrialResult | None:
         cluster = self._cluster
         try:
@@ -175,11 +187,11 @@ class SuggestionTrials:
             return None
         victims = PlacementReporter(cluster, {}).list_victims()
         if manifests:
-            prediction = await predict(cluster, manifests, scripts=False, in_turn=in_turn)
+            prediction = await predict(cluster, manifests, scripts=False, pace=pace)
             has_new_problem = not _list_other_problems(prediction) <= self._problems
             if has_new_problem or self._has_done_harm(changes, prediction.placements, allowed=self._failing):
                 return None
-            if self._takes_room_of_others(changes, in_turn=in_turn) or self._has_won_race_on_board():
+            if self._takes_room_of_others(changes, pace=pace) or self._has_won_race_on_board():
                 return None
             victims += PlacementReporter(cluster, {}).list_victims()
         # A deletion is useless if the pod comes back, or if scaling down removes another pod. A StatefulSet removes its
