@@ -152,13 +152,16 @@ class ClusterCopy:
         self.binds_daemon_pods = self.profile == state.server_profile and self.profile.overrides_scheduler
         has_boards = any(map(reports_free_resources, state.nodes))
         self.scores_by_reports = has_boards and algorithm.model.policy.scores_by_allocatable
+        # Without a delay, a pod could stop, or start and be reported, in the middle of a pass of kube32's controllers.
+        # The next new pod would then get room for which it has to compete with pending pods in a cluster.
+        works_in_passes = not self.is_upstream
+        # Where a victim's replacement goes depends on whether the preemptor has started on its board by then.
+        depends_on_started_pods = self.scores_by_reports or (has_boards and algorithm.model.counts_charges)
         spec = ControlPlaneSpec(
             profile=self.profile,
             algorithm=algorithm,
             binds_daemon_pods=self.binds_daemon_pods,
-            # Where a victim's replacement goes depends on whether the preemptor has started on its board by then.
-            # And a board that started a pod at once could report it before the next controller's turn in the same pass.
-            delays_pods=(has_boards and algorithm.model.counts_charges) or self.scores_by_reports,
+            delays_pods=works_in_passes or depends_on_started_pods,
             is_simulator=bool(state.server_profile),
             is_strict=self.is_strict,
             firmware=state.firmware,

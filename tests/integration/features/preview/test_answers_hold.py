@@ -263,6 +263,20 @@ def test_nodes_needed_does_not_count_on_a_report_of_a_new_board_between_two_cont
     assert check_nodes_needed(Scenario({}, [BOARD, build_node("n1", "cardputer")], existing, manifests)) == "yes"
 
 
+@pytest.mark.parametrize(
+    "options", [{"profile": "kestrel"}, {**KUBERNETES, "scheduler_profile": "kestrel"}, KUBERNETES]
+)
+def test_explain_does_not_advise_a_rollout_whose_room_a_pending_pod_takes_while_the_old_pods_stop(options):
+    existing = [
+        build_workload("Pod", "zfirst", "5280Mi"),
+        build_workload("Pod", "zsecond", "11680Mi"),
+        build_workload("Deployment", "web", "4800Mi", 3),
+        build_workload("Pod", "xrival", "4800Mi"),
+    ]
+    scenario = Scenario(options, [MACHINE, build_node("n1", "linux")], existing, [])
+    assert not check_explain(scenario).startswith("wrong")
+
+
 def build_report_race(*later) -> Scenario:
     """Return a scenario in which `small` goes to n1, unless n0 has reported `bare`, which raises its score."""
     old = build_workload("Deployment", "old", "100Ki", nodeSelector={HOSTNAME: "n1"})
