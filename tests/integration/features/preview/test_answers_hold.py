@@ -339,6 +339,12 @@ def test_explain_does_not_advise_a_request_that_fits_only_if_no_board_reports_ea
     assert "request 10Ki less memory" not in [change["text"] for change in changes]
 
 
+def test_how_many_does_not_count_a_round_that_fits_only_if_no_board_reports_early():
+    answer = ask_about(build_report_race(PINNED), "--how-many")
+    assert answer.status["capacity"]["rounds"] == 0
+    assert REPORT_RACE in str(answer.status)
+
+
 def test_drain_names_the_race_with_the_report_of_a_board():
     # `small` goes to n1, unless n0 has reported `bare`. It then takes the room that `old` needs to leave n2.
     nodes = [build_node(name, "esp32") for name in ("n0", "n1", "n2")]

@@ -26,8 +26,9 @@ from kube32_sim.features.preview.questions.apply.containers import (
     runs_script,
 )
 from kube32_sim.features.preview.questions.apply.manifests import Applier, is_workload, list_hook_events
+from kube32_sim.features.preview.questions.apply.pace import DEFAULT_PACE, Pace, list_report_paces
 from kube32_sim.features.preview.questions.apply.placements import report_moved_victims, report_reasons
-from kube32_sim.features.preview.questions.apply.prediction import count_requested_pods, predict
+from kube32_sim.features.preview.questions.apply.prediction import REPORT_RACE, count_requested_pods, predict
 from kube32_sim.features.preview.questions.how_many.capacity import (
     MAX_PODS,
     CapacityEstimate,
@@ -96,6 +97,7 @@ class CapacityAnalysis:
             self._templates.append(Template(_get_template_name(manifest), await self._create_sample(manifest), count))
         self._has_other_limits |= any(self._cluster.state.objects.get(kind) for kind in DYNAMIC_ADMISSION_KINDS)
         self._has_other_limits |= bool(self._audit.new_pod_checks.small_cidrs)
+        self._has_other_limits |= bool(self._list_report_paces(requested))
         return list(iter_service_failures(self._cluster, [template.pod.obj for template in self._templates]))
 
     def _warn_about_autoscalers(self, manifests: Sequence[Manifest]) -> None:
@@ -175,7 +177,7 @@ class CapacityAnalysis:
                 spec["podManagementPolicy"] = "Parallel"
         return [replace(manifest, obj=_rename(obj, name))]
 
-    async def _create(self, counts: Sequence[int]) -> tuple[list[int], StopReason | None]:
+    async def _create(self, counts: Sequence[int], pace: Pace = DEFAULT_PACE) -> tuple[list[int], StopReason | None]:
         """Create pods in the current trial. Return how many of each template run, and why the first other does not."""
         scaled = [self._scale(manifest, count) for manifest, count in zip(self._workloads, counts, strict=True)]
         # `_create_sample` has already run the container scripts for one pod. Run them for more pods of a StatefulSet or
@@ -185,7 +187,7 @@ class CapacityAnalysis:
             for manifest, template in zip(self._workloads, self._templates, strict=True)
         )
         everything = [manifest for manifests in scaled for manifest in manifests]
-        prediction = await predict(self._cluster, everything, scripts=False)
+        prediction = await predict(self._cluster, everything, scripts=False, pace=pace)
         if has_identities and not self._has_run_scripts:
             self._has_run_scripts = True
             pods = [item.final_pod for item in prediction.placements if item.would_run]
@@ -211,7 +213,19 @@ class CapacityAnalysis:
 
     async def _try(self, counts: Sequence[int]) -> tuple[list[int], StopReason | None]:
         async with self._cluster.trial():
-            return await self._create(counts)
+            running, reason = await self._create(counts)
+        if reason is not None:
+            return running, reason
+        for pace in self._list_report_paces(counts):
+            async with self._cluster.trial():
+                running, reason = await self._create(counts, pace)
+            if reason is not None:
+                return running, StopReason(reason.template, REPORT_RACE, {}, {})
+        return running, None
+
+    def _list_report_paces(self, counts: Sequence[int]) -> list[Pace]:
+        kinds = [manifest.kind for manifest, count in zip(self._workloads, counts, strict=True) for _ in range(count)]
+        return list_report_paces(self._cluster, kinds)
 
     def _create_planner(self) -> CapacityPlanner:
         return CapacityPlanner(self._state, self._templates, self._cluster.profile.scheduler, self._progress)
@@ -282,11 +296,15 @@ class CapacityAnalysis:
         warnings: dict[int, Warnings] = {}
 
         async def simulate(rounds: int) -> FailureAnalysis:
-            async with self._cluster.trial():
-                await self._create([rounds * count for count in planner.per_round])
-                warnings[rounds] = self._cluster.experiment.warnings = Warnings()
-                analysis = await analyze_failures(self._cluster, domain_type, self._progress, spared=spared)
-                return replace(analysis, rounds=rounds)
+            counts = [rounds * count for count in planner.per_round]
+            for pace in (DEFAULT_PACE, *self._list_report_paces(counts)):
+                async with self._cluster.trial():
+                    await self._create(counts, pace)
+                    warnings[rounds] = self._cluster.experiment.warnings = Warnings()
+                    analysis = await analyze_failures(self._cluster, domain_type, self._progress, spared=spared)
+                if not analysis.is_survivable:
+                    break
+            return replace(analysis, rounds=rounds)
 
         failing = await simulate(upper)
         if failing.is_survivable:
