@@ -7,17 +7,18 @@ Other orders are tried with the scheduler alone, which is much quicker than a tr
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import islice
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.group_resources import NODES, PODS
+from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.features.preview.cluster_copy.change_log import find_workload, without_node
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.results import Workload
-from kube32_sim.features.preview.scheduling.boards import find_node_type, is_running
+from kube32_sim.features.preview.scheduling.boards import copy_nodes_without_pods, find_node_type, is_running
 from kube32_sim.kestrel.models import PodSpec
 from kube32_sim.kubelet.board.admission import BoardLedger
 from kube32_sim.kubelet.state.rejection import Rejection
@@ -81,10 +82,31 @@ def _try_orders(cluster: ClusterCopy, in_turn: Sequence[Workload]) -> list[Count
     # The scheduler starts with the highest priority among the pods that are pending together, as they are in the copy.
     for order in (sorted(pods, key=lambda pod: -pod.spec.priority), *others):
         with cache.transaction():
-            for entry in placed.values():
-                cache.forget(entry)
+            if cluster.scores_by_reports:
+                _drop_from_reports(cluster, {key: objects[key] for key in placed})
+            else:
+                for entry in placed.values():
+                    cache.forget(entry)
             results.append(_count_pods_without_room(cluster, order))
     return results
+
+
+def _drop_from_reports(cluster: ClusterCopy, pods: Mapping[str, JsonObject]) -> None:
+    """Remove pods from the scheduler's cache, and give their boards the scores that they had before reporting them."""
+    cache = cluster.scheduler.cache
+    reported = [pod for key, pod in pods.items() if _is_reported(cluster, key)]
+    for key in pods:
+        cache.drop_pod(key)
+    names = sorted({pod["spec"]["nodeName"] for pod in reported})
+    boards = (stored.get_object() for name in names if (stored := cluster.store.get(NODES, name)))
+    for board in copy_nodes_without_pods(boards, reported, strict=cluster.is_strict):
+        cache.put_node(board, cache.get_node_info(get_name(board)).revision)
+
+
+def _is_reported(cluster: ClusterCopy, key: str) -> bool:
+    cache = cluster.scheduler.cache
+    pod = cache.pods[key]
+    return bool(pod.node) and cache.get_node_info(pod.node).accounts_for(pod)
 
 
 def _iter_other_orders(

@@ -383,6 +383,19 @@ def test_nodes_to_survive_allows_for_a_late_replacement_that_preempts_a_bystande
     assert check_nodes_to_survive(["zone", "--workers-only"], scenario) == "yes"
 
 
+def test_nodes_to_survive_tries_other_orders_with_the_scores_that_boards_had_before_the_failure():
+    # If the small pods come first, each takes an empty board, and `large` finds none.
+    kinds = ("esp32", "cardputer", "esp32", "esp32")
+    nodes = [build_node(f"n{number}", kind, "ab"[number % 2]) for number, kind in enumerate(kinds)]
+    existing = [build_workload("DaemonSet", "agent", "16Ki"), build_workload("Pod", "first", "90Ki")]
+    manifests = [
+        build_workload("Pod", "bare", "60Ki"),
+        build_workload("Pod", "large", "160Ki"),
+        build_workload("Job", "batch", "40Ki", 2),
+    ]
+    assert check_nodes_to_survive(["zone", "--workers-only"], Scenario({}, nodes, existing, manifests)) == "yes"
+
+
 def test_nodes_needed_names_the_race_in_which_an_urgent_pod_preempts_a_pending_bare_one():
     existing = [
         build_workload("Pod", "old", "12Gi", priorityClassName="urgent"),
