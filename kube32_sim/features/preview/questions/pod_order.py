@@ -12,7 +12,7 @@ from itertools import islice
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.group_resources import NODES, PODS
-from kube32_sim.apimachinery.meta import get_name
+from kube32_sim.apimachinery.meta import get_controller_of, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.features.preview.cluster_copy.change_log import find_workload, without_node
@@ -127,12 +127,14 @@ def _iter_other_orders(
 def _schedule(cluster: ClusterCopy, pods: Sequence[_Pod]) -> tuple[list[tuple[_Pod, str]], list[_Pod]]:
     """Assume pods in the scheduler's cache in turn. Return those that get a node, with its name, and the others.
 
-    A pod may preempt those before it. One that would evict a bystander, which may then be lost, gets no node.
+    A pod may preempt those before it, which come back if anything recreates them. One that would evict a
+    bystander, which may then be lost, gets no node.
     """
     cache = cluster.scheduler.cache
     algorithm = cluster.scheduler.algorithm
     assumed: dict[str, tuple[_Pod, str]] = {}  # by the pod's name in the cache
     waiting = list(pods)
+    lost: list[_Pod] = []
     has_progressed = True
     # Retry for as long as that helps, because a pod may have an affinity to a later one.
     while has_progressed:
@@ -147,7 +149,9 @@ def _schedule(cluster: ClusterCopy, pods: Sequence[_Pod]) -> tuple[list[tuple[_P
                     node = target
                     for victim in victims:
                         cache.forget(cache.bindings.get_pods_on_node(node)[victim])
-                        waiting.append(assumed.pop(victim)[0])
+                        evicted, _ = assumed.pop(victim)
+                        comes_back = cache.model.requeues_victims or get_controller_of(evicted.obj) is not None
+                        (waiting if comes_back else lost).append(evicted)
             if node:
                 entry = cache.new_pod(pod.spec)
                 cache.assume(entry, node)
@@ -155,7 +159,7 @@ def _schedule(cluster: ClusterCopy, pods: Sequence[_Pod]) -> tuple[list[tuple[_P
                 has_progressed = True
             else:
                 waiting.append(pod)
-    return list(assumed.values()), waiting
+    return list(assumed.values()), waiting + lost
 
 
 def _count_pods_without_room(cluster: ClusterCopy, pods: Sequence[_Pod]) -> Counter[Workload]:

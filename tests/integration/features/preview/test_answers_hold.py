@@ -1,5 +1,7 @@
 """Do what the answers of previews say in a running cluster, and check that they hold."""
 
+from dataclasses import replace
+
 import pytest
 
 from tests.integration.features.preview.acting.questions import (
@@ -394,6 +396,28 @@ def test_nodes_to_survive_tries_other_orders_with_the_scores_that_boards_had_bef
         build_workload("Job", "batch", "40Ki", 2),
     ]
     assert check_nodes_to_survive(["zone", "--workers-only"], Scenario({}, nodes, existing, manifests)) == "yes"
+
+
+def build_priority_race() -> Scenario:
+    """Return a scenario in which `urgent` preempts `bare` on n0, unless the scheduler sees both pods at once."""
+    old = build_workload("Pod", "old", "8Gi", nodeSelector={HOSTNAME: "n1"}, priorityClassName="urgent")
+    manifests = [
+        build_workload("Pod", "bare", "4Gi"),
+        build_workload("Pod", "urgent", "13Gi", priorityClassName="urgent"),
+    ]
+    return Scenario(KUBERNETES, [MACHINE, build_node("n1", "linux")], [old], manifests)
+
+
+@pytest.mark.parametrize("check", [check_apply, check_nodes_needed])
+def test_preview_names_the_race_in_which_a_later_urgent_pod_preempts_a_bare_one(check):
+    assert check(build_priority_race()) == "race"
+
+
+def test_preview_advises_applying_a_pod_last_that_a_later_one_may_preempt():
+    scenario = build_priority_race()
+    assert "may be preempted; apply it last" in ask_about(scenario).stderr
+    bare, urgent = scenario.manifests
+    assert check_apply(replace(scenario, manifests=[urgent, bare])) == "yes"
 
 
 def test_nodes_needed_names_the_race_in_which_an_urgent_pod_preempts_a_pending_bare_one():

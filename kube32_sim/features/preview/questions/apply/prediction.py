@@ -147,9 +147,20 @@ def _list_workload_kinds(manifests: Iterable[Manifest]) -> list[str]:
 def _races_with_controllers(cluster: ClusterCopy, manifests: Iterable[Manifest]) -> bool:
     """Return whether a controller may or may not create a workload's pods before kubectl sends the next workload.
 
+    Likewise, the scheduler may or may not have placed a bare pod before a more urgent one overtakes it in the queue.
     kube32's controllers wait for their next pass, and so always come last.
     """
-    return cluster.is_upstream and any(kind != "Pod" for kind in _list_workload_kinds(manifests)[:-1])
+    workloads = list(filter(is_workload, manifests))
+    has_early_controller = any(manifest.kind != "Pod" for manifest in workloads[:-1])
+    priorities = [_get_declared_priority(manifest) for manifest in workloads]
+    has_mixed_priorities = any(priority != priorities[0] for priority in priorities)
+    return cluster.is_upstream and (has_early_controller or has_mixed_priorities)
+
+
+def _get_declared_priority(manifest: Manifest) -> tuple[object, object]:
+    """Return the priority class and the priority of a workload's pods. The manifest has not been validated."""
+    spec = "spec" if manifest.kind == "Pod" else "spec.template.spec"
+    return get_nested(manifest.obj, f"{spec}.priorityClassName"), get_nested(manifest.obj, f"{spec}.priority")
 
 
 def _list_started_pods(cluster: ClusterCopy, placements: Iterable[Placement]) -> list[JsonObject]:
@@ -453,17 +464,26 @@ def _iter_rollout_races(cluster: ClusterCopy) -> Iterator[str]:
 
 
 def _iter_races_for_room(
-    cluster: ClusterCopy, workloads: Sequence[Workload], placements: Iterable[Placement]
+    cluster: ClusterCopy, workloads: Sequence[Workload], placements: Sequence[Placement]
 ) -> Iterator[str]:
     """Yield failures if the answer is another one when the controllers keep up with kubectl, unlike in the copy."""
     if all(item.would_run for item in placements):
         for workload in list_order_dependent_workloads(cluster, in_turn=workloads):
-            yield (
-                f"the pods of {workload.display_name} race for room with those of earlier workloads, and may get none; "
-                "apply it first"
-            )
+            if _precedes_more_urgent_pods(workload, workloads, placements):
+                rivals = "the more urgent ones of later workloads, and may be preempted; apply it last"
+            else:
+                rivals = "those of earlier workloads, and may get none; apply it first"
+            yield f"the pods of {workload.display_name} race for room with {rivals}"
     elif workloads and fits_only_in_turn(cluster, workloads):
         yield "the workloads of the manifests race for room; apply them one at a time, in their present order"
+
+
+def _precedes_more_urgent_pods(
+    workload: Workload, workloads: Sequence[Workload], placements: Iterable[Placement]
+) -> bool:
+    priorities = {item.pod.workload: item.pod.obj["spec"].get("priority") or 0 for item in placements}
+    later = workloads[workloads.index(workload) + 1 :] if workload in workloads else ()
+    return any(priorities.get(other, 0) > priorities.get(workload, 0) for other in later)
 
 
 def _iter_missing_controllers(cluster: ClusterCopy, workloads: Iterable[Manifest]) -> Iterator[str]:
