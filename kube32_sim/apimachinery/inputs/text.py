@@ -90,7 +90,8 @@ def check_file_size(file: str | Path, max_bytes: int = MAX_FILE_BYTES) -> None:
     """Raise InputError if a file is too large, without reading it. A pipe passes, so `limit_size` is still needed."""
     if file != STDIN:
         with _convert_os_errors():
-            size = os.path.getsize(os.path.expanduser(file))
+            path = os.path.expanduser(file)
+            size = os.path.getsize(path) if os.path.isfile(path) else 0
         _check_size(size, max_bytes)
 
 
