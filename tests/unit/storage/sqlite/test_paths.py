@@ -63,10 +63,12 @@ async def test_startup_fails_on_read_only_disk(tmp_path: Path, exists: bool) -> 
         tmp_path, f"{MOUNT.replace('SIZE', '5m')}; {copied}mount -o remount,bind,ro disk; {SERVE}"
     )
     assert (code, len(lines)) == (1, 1), lines
-    assert (
-        "disk/store cannot be opened: Read-only file system; the store must be writable, so use another file"
-        in lines[0]
+    problem = (
+        "is read-only; make it writable, or use a copy"
+        if exists
+        else "cannot be opened: Read-only file system; the store must be writable, so use another file"
     )
+    assert f"disk/store {problem}" in lines[0]
 
 
 async def test_unwritable_store_fails_readiness_but_not_liveness(tmp_path: Path) -> None:
