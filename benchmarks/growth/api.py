@@ -7,6 +7,7 @@ from contextlib import ExitStack, closing
 from http.client import HTTPConnection, HTTPResponse
 
 import orjson
+import websocket
 import yaml
 
 from benchmarks.growth.case import Run, case, check, send
@@ -165,3 +166,29 @@ def follow_a_growing_log(run: Run) -> None:
         for _ in range(60 * run.size):
             kube32.advance("1m")
             send(kube32, "GET", f"{PODS}/app/log?tailLines=10")
+
+
+@case("behavior-by-image", 40, "pods")
+def give_each_pod_a_behavior(run: Run) -> None:
+    with run.cluster(profile="kubernetes", nodes=count_nodes(run.size)) as kube32, run.timed():
+        for number in range(run.size):
+            kube32.set_behavior(image=f"task-{number}:*", duration="5s")
+            kube32.create(build_pod(f"task-{number}", build_template(image=f"task-{number}:1", restartPolicy="Never")))
+        kube32.advance("1m")
+        check(not kube32.list("pods", fields="status.phase!=Succeeded"), "the pods did not all succeed")
+
+
+@case("port-forward", 40, "pods")
+def forward_a_port_of_each_pod(run: Run) -> None:
+    with run.cluster(profile="kubernetes", nodes=count_nodes(run.size)) as kube32:
+        kube32.set_behavior(http=[{"port": 80, "body": "hello"}])
+        pods = kube32.apply(build_pods(run.size, build_template()))
+        kube32.wait_for("pods", "condition=Ready")
+        with run.timed():
+            for pod in pods:
+                url = f"ws://127.0.0.1:{kube32.port}{PODS}/{pod['metadata']['name']}/portforward?ports=80"
+                with closing(websocket.create_connection(url, subprotocols=["v4.channel.k8s.io"])) as tunnel:
+                    tunnel.send_binary(b"\0GET / HTTP/1.1\r\n\r\n")
+                    # The data and error channels each announce the port before the reply comes.
+                    *_, reply = (tunnel.recv_data()[1] for _ in range(3))
+                    check(b"200 OK" in reply, f"the reply was {reply!r}")

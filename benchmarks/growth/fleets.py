@@ -72,6 +72,16 @@ def give_each_node_a_behavior(run: Run) -> None:
         kube32.wait_for("daemonset/app", "rollout")
 
 
+@case("behavior-by-node-label", 40, "nodes")
+def select_each_node_by_its_label(run: Run) -> None:
+    with run.cluster(nodes=run.size, board="generic") as kube32, run.timed():
+        for name in list_node_names(kube32):
+            kube32.set_behavior(node_labels=f"kubernetes.io/hostname={name}", usage={"cpu": "5m"})
+        kube32.apply(build_workload("DaemonSet", build_template(memory="8Ki")))
+        kube32.wait_for("daemonset/app", "rollout")
+        send(kube32, "GET", "/apis/metrics.k8s.io/v1beta1/pods")
+
+
 @case("firmware", 20, "boards")
 def roll_out_firmware(run: Run) -> None:
     image = b"kube32-version:v2.0.0\0"

@@ -43,6 +43,7 @@ from kube32_sim.features.strict import surface
 from kube32_sim.features.strict.field_warnings import FieldWarningHook
 from kube32_sim.features.strict.storage import FlashUsage, limit_events_and_logs
 from kube32_sim.features.strict.verbatim_writes import VerbatimWriteHook
+from kube32_sim.kubelet.runtime.behaviors import BehaviorSet
 from kube32_sim.kubelet.runtime.sources import may_exit_by_itself
 from kube32_sim.kubelet.runtime.usage import simulate_usage
 from kube32_sim.options import ServeOptions, parse_webhook_routes
@@ -91,7 +92,9 @@ def build_registry(
     def may_exit_by_itself(pod: JsonObject, container: JsonObject, behavior: ContainerBehavior | None) -> bool:
         return runs_locally(pod, container) or config.may_exit_by_itself(pod, container, behavior)
 
-    simulate = partial(simulate_usage, firmware=profile.firmware)
+    behaviors = BehaviorSet()
+    behaviors.follow_store(store)
+    simulate = partial(simulate_usage, behaviors=behaviors, firmware=profile.firmware)
     uses_pod_port = api.strict and profile.firmware.uses_pod_port
     extensions = RegistryExtensions(
         authorizer=authorizer,
@@ -115,7 +118,7 @@ def build_registry(
         store=store,
         clock=clock,
         ids=ids,
-        config=replace(config, may_exit_by_itself=may_exit_by_itself),
+        config=replace(config, find_behavior=behaviors.find, may_exit_by_itself=may_exit_by_itself),
         extensions=extensions,
         rules=_select_write_rules(profile, has_scheduler=has_scheduler, binds_on_creation=pod_binding is not None),
     )

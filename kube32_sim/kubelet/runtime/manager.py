@@ -12,8 +12,7 @@ from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apimachinery.group_resources import CONFIG_MAPS, EVENTS, NODES, SECRETS, SERVICES
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.warning_log import WarningLog
-from kube32_sim.apis.sim import GROUP
-from kube32_sim.apis.sim.container_behaviors import PLURAL, ContainerBehavior, HttpReply
+from kube32_sim.apis.sim.container_behaviors import ContainerBehavior, HttpReply
 from kube32_sim.kubelet.runtime.behaviors import BehaviorSet
 from kube32_sim.kubelet.runtime.interface import ContainerKind
 from kube32_sim.kubelet.runtime.mounted_sources import SourceKey, SourceUsers, compute_next_sync
@@ -81,9 +80,7 @@ class ContainerRuntime:
     def follow_store(self, store: Store) -> None:
         """Read ContainerBehaviors and claims directly from a store, so that each applies as soon as it is written."""
         self._store = store
-        resource = (GROUP, PLURAL)
-        self.behaviors.replace_all(stored.get_object() for stored in store.list(resource))
-        store.subscribe(lambda event: self.behaviors.apply_event(event.type, event.stored.get_object()), [resource])
+        self.behaviors.follow_store(store)
         self.volumes.follow_store(store)
         store.subscribe(self._on_source_changed, [CONFIG_MAPS, SECRETS])
 

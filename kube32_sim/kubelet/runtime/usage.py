@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 
 from kube32_sim.apimachinery import quantity
-from kube32_sim.apimachinery.group_resources import CONTAINER_BEHAVIORS, NODES, PODS
+from kube32_sim.apimachinery.group_resources import NODES, PODS
 from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_name
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.core.node_state import has_simulated_kubelet, is_node_ready
 from kube32_sim.apis.kube32.memory import read_overhead
 from kube32_sim.apis.sim.annotations import CPU_USAGE, MEMORY_USAGE, is_non_negative_quantity
-from kube32_sim.apis.sim.container_behaviors import ContainerBehavior, parse_container_behavior
+from kube32_sim.kubelet.runtime.behaviors import BehaviorSet
 from kube32_sim.kubelet.runtime.container_ids import WASM_ID_PREFIX
 from kube32_sim.kubelet.runtime.interface import is_wasm_container
 from kube32_sim.options import BASELINE, Firmware
@@ -28,14 +28,13 @@ PodUsage = dict[str, dict[str, int]]
 
 
 def simulate_usage(
-    store: Store, resource: GroupResource, obj: JsonObject, firmware: Firmware = BASELINE
+    store: Store, resource: GroupResource, obj: JsonObject, behaviors: BehaviorSet, firmware: Firmware = BASELINE
 ) -> dict[str, dict[str, int]]:
     """Return the simulated resource usage of a node or pod.
 
     The result maps the node's name, or the name of each running container of the pod, to amounts by resource.
     CPU is in nanocores, and memory and PSRAM are in bytes. The result is empty unless the node is simulated and Ready.
     """
-    behaviors = _sort(stored.summarize(parse_container_behavior) for stored in store.list(CONTAINER_BEHAVIORS))
     if resource == PODS:
         node = store.get(NODES, obj["spec"].get("nodeName", ""))
         if node is None or not is_reporting_usage(node.get_object()):
@@ -63,21 +62,18 @@ def create_usage_reader(
 
     With `only_declared`, the function returns nothing for a pod whose usage no annotation or behavior sets.
     """
-    behaviors = _sort(map(parse_container_behavior, objects))
+    behaviors = BehaviorSet()
+    behaviors.replace_all(objects)
     read_usage = _read_declared_usage if only_declared else simulate_pod_usage
     return lambda pod: read_usage(pod, behaviors, labels_by_node.get(pod["spec"].get("nodeName", ""), {}))
 
 
 def simulate_pod_usage(
-    pod: JsonObject,
-    behaviors: Iterable[ContainerBehavior],
-    node_labels: Mapping[str, str],
-    firmware: Firmware = BASELINE,
+    pod: JsonObject, behaviors: BehaviorSet, node_labels: Mapping[str, str], firmware: Firmware = BASELINE
 ) -> PodUsage:
     """Return the usage of a pod's running containers, regardless of the state of its node.
 
-    The pod's annotations take precedence over the first of `behaviors` that matches a container, and that over the
-    default. `behaviors` must be sorted by name, and is iterated once for each container.
+    The pod's annotations take precedence over a container's behavior, and that over the default.
     """
     spec = pod["spec"]
     status = pod.get("status") or {}
@@ -94,23 +90,17 @@ def simulate_pod_usage(
     return containers
 
 
-def _read_declared_usage(
-    pod: JsonObject, behaviors: Iterable[ContainerBehavior], node_labels: Mapping[str, str]
-) -> PodUsage:
+def _read_declared_usage(pod: JsonObject, behaviors: BehaviorSet, node_labels: Mapping[str, str]) -> PodUsage:
     containers = pod["spec"]["containers"]
     is_described = any(_find_described_usage(pod, container, behaviors, node_labels) for container in containers)
     return simulate_pod_usage(pod, behaviors, node_labels) if is_described or _parse_overrides(pod) else {}
 
 
-def _sort(behaviors: Iterable[ContainerBehavior]) -> list[ContainerBehavior]:
-    return sorted(behaviors, key=lambda behavior: behavior.name)
-
-
 def _find_described_usage(
-    pod: JsonObject, container: JsonObject, behaviors: Iterable[ContainerBehavior], node_labels: Mapping[str, str]
+    pod: JsonObject, container: JsonObject, behaviors: BehaviorSet, node_labels: Mapping[str, str]
 ) -> dict[str, int]:
-    usage = next((behavior.usage for behavior in behaviors if behavior.matches(pod, container, node_labels)), {})
-    return {name: _parse_amount(name, text) for name, text in usage.items()}
+    behavior = behaviors.find(pod, container, node_labels)
+    return {name: _parse_amount(name, text) for name, text in behavior.usage.items()} if behavior else {}
 
 
 def _compute_default_usage(

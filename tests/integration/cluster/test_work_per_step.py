@@ -35,11 +35,12 @@ def test_a_kubelet_does_not_visit_finished_pods(name, monkeypatch):
     assert 0 < max(visited) <= 10  # The Job's parallelism is 5.
 
 
-def test_a_pod_does_not_try_the_behaviors_of_other_nodes(monkeypatch):
+@pytest.mark.parametrize("name", ["behavior-by-node", "behavior-by-node-label", "behavior-by-image"])
+def test_a_pod_does_not_try_the_behaviors_of_others(name, monkeypatch):
     results = []
     original = ContainerBehavior.matches
     monkeypatch.setattr(ContainerBehavior, "matches", lambda *args: results.append(original(*args)) or results[-1])
-    worker.CASES["behavior-by-node"].function(Run(10))
+    worker.CASES[name].function(Run(10))
     assert set(results) == {True}
 
 

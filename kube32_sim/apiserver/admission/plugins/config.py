@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
 from kube32_sim.apimachinery.types import JsonObject
@@ -29,6 +29,7 @@ class AdmissionConfig:
         storage_provisioners: The further provisioners that are simulated, whose claims need no warning.
         sim_annotations: Reject simulator annotations with an unknown name or an invalid value.
         annotation_warnings: Warn about misplaced simulator annotations, and about pods that never exit without one.
+        find_behavior: Returns the behavior of a pod's container, given the labels of its node.
         may_exit_by_itself: Tells whether a pod's container, given its behavior, may exit because of its command.
         quota_by_status: Read limits and usage from each quota's status instead of counting objects.
         quota_recount: Count objects even with `quota_by_status`, because the status can lag other replicas' writes.
@@ -48,6 +49,9 @@ class AdmissionConfig:
     storage_provisioners: frozenset[str] = frozenset()
     sim_annotations: bool = False
     annotation_warnings: bool = False
+    find_behavior: Callable[[JsonObject, JsonObject, Mapping[str, str]], ContainerBehavior | None] = field(
+        default=lambda pod, container, node_labels: None, compare=False
+    )
     may_exit_by_itself: Callable[[JsonObject, JsonObject, ContainerBehavior | None], bool] = field(
         default=lambda pod, container, behavior: False, compare=False
     )

@@ -10,9 +10,7 @@ from kube32_sim.apimachinery.group_resources import NODES, PODS
 from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_nested
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.sim import GROUP
 from kube32_sim.apis.sim.annotations import KNOWN_ANNOTATIONS, RUN_SECONDS, find_annotation_problem, is_job_or_hook_pod
-from kube32_sim.apis.sim.container_behaviors import PLURAL, ContainerBehavior, parse_container_behavior
 from kube32_sim.apiserver.admission.plugins.config import AdmissionConfig
 from kube32_sim.apiserver.admission.plugins.pod_security import POD_TEMPLATE_PATHS
 
@@ -67,19 +65,16 @@ def collect_completion_warnings(pod: JsonObject, context: WriteContext, config: 
         return []
     if metadata.get("ownerReferences") or is_job_or_hook_pod(metadata) or RUN_SECONDS in get_annotations(pod):
         return []
-    behaviors = [parse_container_behavior(obj) for obj in context.cluster.list((GROUP, PLURAL))]
     node = context.cluster.get(NODES, "", spec["nodeName"]) if spec.get("nodeName") else None
     node_labels = {} if node is None else get_labels(node)
-
-    def find_behavior(container: JsonObject) -> ContainerBehavior | None:
-        return next((behavior for behavior in behaviors if behavior.matches(pod, container, node_labels)), None)
-
     containers = spec.get("containers") or ()
-    found = map(find_behavior, (*(spec.get("initContainers") or ()), *containers))
+    found = (
+        config.find_behavior(pod, each, node_labels) for each in (*(spec.get("initContainers") or ()), *containers)
+    )
     if any(behavior and behavior.image_pull and behavior.image_pull.error for behavior in found):
         return []  # The pod is meant not to start.
     for container in containers:
-        behavior = find_behavior(container)
+        behavior = config.find_behavior(pod, container, node_labels)
         has_duration = behavior is not None and behavior.get_run(0).duration is not None
         if not (has_duration or container.get("stdinOnce") or config.may_exit_by_itself(pod, container, behavior)):
             return [
