@@ -36,7 +36,6 @@ from kube32_sim.features.preview.output.placements import render_document
 from kube32_sim.features.preview.output.warnings import Verdict, format_warnings
 from kube32_sim.features.preview.questions.apply.placements import PlacementReporter, report_moved_victims
 from kube32_sim.features.preview.questions.apply.prediction import (
-    REPORT_RACE,
     check_manifests,
     count_requested_pods,
     list_other_paces,
@@ -57,10 +56,6 @@ from kube32_sim.features.preview.warnings import Kind, Warnings
 from kube32_sim.options import ServeOptions, get_firmware
 
 _EXPECTED_TRIALS = 20  # of a search for the number of nodes, for the progress bar
-_APPLY_RACE = (
-    "the workloads of the manifests race for the nodes, and the answer is yes only for some orders of their pods; "
-    "apply them first, and ask again"
-)
 
 
 class Answer(NamedTuple):
@@ -151,7 +146,7 @@ async def _answer(
             other = await _take_nodes_away(parsed, copy, other_prediction)
         if other.is_no != answer.is_no:
             no = answer if answer.is_no else other
-            return no._replace(problems=[*no.problems, REPORT_RACE if pace.early_groups else _APPLY_RACE])
+            return no._replace(problems=[*no.problems, pace.race_message])
     return answer
 
 

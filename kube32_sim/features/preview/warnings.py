@@ -100,6 +100,11 @@ class Kind(Enum):
         "new nodes may not help {objects}, because the controllers race with the status reports of the boards that get "
         "the bare Pods; apply the Pods first, and ask again",
     )
+    RETRY_RACE = Definition(
+        Severity.REASON,
+        "a race with the retries of boards",
+        "new nodes may not help {objects}, because pods that wait for room on their boards race with the rollout",
+    )
     REPLACEMENT_RACE = Definition(
         Severity.REASON,
         "a race between replacements",

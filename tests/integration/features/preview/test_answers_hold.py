@@ -20,6 +20,7 @@ from tests.integration.features.preview.acting.scenarios import (
     HOSTNAME,
     SETUPS,
     WASM_IMAGE,
+    ZONE,
     Scenario,
     apply,
     build_node,
@@ -494,3 +495,39 @@ def test_survive_names_the_race_between_the_pods_of_a_failed_board(options):
     answer = ask_about(Scenario(options, nodes, existing, []), "--survive", "node")
     assert not answer.is_yes
     assert "replacements race for the remaining room" in answer.stderr
+
+
+def build_rollout_with_a_waiting_pod() -> Scenario:
+    nodes = [build_node("n0", "cardputer"), build_node("n1", "esp32", "b"), build_node("n2", "cardputer")]
+    web = with_limit(build_workload("Deployment", "web", "20Ki", 3, nodeSelector={ZONE: "a"}), "80Ki")
+    return Scenario({"profile": "kestrel"}, nodes, [build_workload("Pod", "old", "120Ki"), web], [])
+
+
+def test_explain_drops_an_edit_that_helps_only_if_a_waiting_pod_starts_during_the_rollout():
+    assert check_explain(build_rollout_with_a_waiting_pod()) == "yes"
+
+
+def test_an_update_is_no_if_a_waiting_pod_can_take_the_room_that_it_frees():
+    web = with_limit(build_workload("Deployment", "web", "20Ki"), "100Ki")
+    rival = with_limit(build_workload("Pod", "rival", "20Ki"), "160Ki")
+    updated = with_limit(build_workload("Deployment", "web", "20Ki", image="app:2"), "100Ki")
+    answer = ask_about(Scenario({"firmware": "0.1"}, [BOARD], [web, rival], [updated]))
+    assert not answer.is_yes
+    assert "race with the rollout" in answer.stderr
+
+
+def test_an_update_is_no_if_it_leaves_a_replica_waiting_for_room():
+    scenario = build_rollout_with_a_waiting_pod()
+    answer = ask_about(replace(scenario, manifests=scenario.existing[-1:]))
+    assert not answer.is_yes
+    assert "Deployment/web would keep pods that got no room on their boards" in answer.stderr
+
+
+def test_explain_allows_for_a_failed_daemon_that_takes_the_freed_room():
+    existing = [
+        build_workload("Pod", "old", "6400Mi"),
+        build_workload("Job", "task", "7200Mi", 3),
+        build_workload("DaemonSet", "agent", "4000Mi"),
+    ]
+    scenario = Scenario({**KUBERNETES, "scheduler_profile": "kestrel"}, [MACHINE], existing, [])
+    assert not check_explain(scenario).startswith("wrong")

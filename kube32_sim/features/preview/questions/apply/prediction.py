@@ -17,6 +17,7 @@ from kube32_sim.features.preview.cluster_copy.change_log import find_workload, l
 from kube32_sim.features.preview.cluster_copy.loading import remove_deadline
 from kube32_sim.features.preview.cluster_copy.opening import reopen_copy
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
+from kube32_sim.features.preview.cluster_copy.waiting_pods import list_stuck_pods, time_retries
 from kube32_sim.features.preview.questions.apply.bystanders import BystanderCheck
 from kube32_sim.features.preview.questions.apply.containers import check_containers
 from kube32_sim.features.preview.questions.apply.manifests import (
@@ -26,7 +27,7 @@ from kube32_sim.features.preview.questions.apply.manifests import (
     list_hook_events,
     plan_release,
 )
-from kube32_sim.features.preview.questions.apply.pace import DEFAULT_PACE, Pace, list_report_paces
+from kube32_sim.features.preview.questions.apply.pace import DEFAULT_PACE, Pace, list_report_paces, list_retry_paces
 from kube32_sim.features.preview.questions.apply.placements import PlacementReporter
 from kube32_sim.features.preview.questions.apply.warnings import (
     UPSTREAM_ONLY_KINDS,
@@ -43,10 +44,6 @@ from kube32_sim.features.preview.warnings import Kind
 from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
 from kube32_sim.storage.objects import StoredObject
 
-REPORT_RACE = (
-    "the controllers race with the status reports of the boards that get the bare Pods, and the answer depends on "
-    "which come first; apply the Pods first, and ask again"
-)
 _QUOTA_DELAY_MESSAGE = (
     "exceeds a quota until other pods are gone; a real controller retries with a growing delay, so the rollout may "
     "stall for many minutes; raise the quota"
@@ -111,37 +108,42 @@ async def predict(
     Raises:
         PreviewError: The scheduling algorithm does not support a node or pod.
     """
+    paces = _list_board_paces(cluster, manifests) if scripts else ()
     application = Application(cluster, manifests, is_partial=is_partial)
     await application.run(details=details, limit=limit, pace=pace)
     prediction = await application.describe(scripts=scripts)
-    if scripts and not prediction.rejections and await _depends_on_reports(cluster, manifests, prediction):
-        return replace(prediction, failures=[*prediction.failures, REPORT_RACE])
+    if paces and not prediction.rejections and (race := await _find_race(cluster, manifests, prediction, paces)):
+        return replace(prediction, failures=[*prediction.failures, race])
     return prediction
 
 
-async def _depends_on_reports(cluster: ClusterCopy, manifests: Sequence[Manifest], prediction: Prediction) -> bool:
-    """Return whether an early report of a board decides whether all new pods run."""
-    paces = list_report_paces(cluster, _list_workload_kinds(manifests))
-    if not paces:
-        return False
+async def _find_race(
+    cluster: ClusterCopy, manifests: Sequence[Manifest], prediction: Prediction, paces: Iterable[Pace]
+) -> str | None:
+    """Describe the race, if one of the paces decides whether all new pods run."""
     async with reopen_copy(cluster, manifests) as copy:
         for pace in paces:
             async with copy.trial():
                 other = await predict(copy, manifests, scripts=False, pace=pace)
             if bool(other.list_failing_pods()) != bool(prediction.list_failing_pods()):
-                return True
-    return False
+                return pace.race_message
+    return None
 
 
 def list_other_paces(cluster: ClusterCopy, manifests: Sequence[Manifest]) -> list[Pace]:
     """Return the paces that can give the manifests' pods other nodes than the default one does."""
-    if _races_with_controllers(cluster, manifests):
-        return [Pace(in_turn=True)]
-    return list_report_paces(cluster, _list_workload_kinds(manifests))
+    paces = _list_board_paces(cluster, manifests)
+    return [Pace(in_turn=True), *paces] if _races_with_controllers(cluster, manifests) else paces
 
 
-def _list_workload_kinds(manifests: Iterable[Manifest]) -> list[str]:
-    return [manifest.kind for manifest in manifests if is_workload(manifest)]
+def _list_board_paces(cluster: ClusterCopy, manifests: Sequence[Manifest]) -> list[Pace]:
+    """Return the paces that differ in when boards report their pods or retry them."""
+    workloads = _list_workloads(manifests)
+    return [*list_report_paces(cluster, [item.kind for item in workloads]), *list_retry_paces(cluster, workloads)]
+
+
+def _list_workloads(manifests: Iterable[Manifest]) -> list[Workload]:
+    return [Workload(item.namespace, f"{item.kind}/{item.name}") for item in manifests if is_workload(item)]
 
 
 def _races_with_controllers(cluster: ClusterCopy, manifests: Iterable[Manifest]) -> bool:
@@ -182,6 +184,7 @@ class Application:
         """See `Audit` for `expects_room` and `is_partial`."""
         self._cluster = cluster
         self._audit = Audit(cluster, expects_room=expects_room, is_partial=is_partial)
+        self._expects_room = expects_room
         self._is_partial = is_partial
         self._manifests = manifests
         self._applier = Applier(cluster)
@@ -214,14 +217,16 @@ class Application:
         if self._hook_failures:
             return
         await cluster.catch_up()
-        await applier.apply(release.main, in_turn=pace.in_turn)
-        await _remove_job_deadlines(cluster, applier, release.main)
-        # Carry over the errors of controllers that could not create pods before the change. They may be in a long
-        # backoff, and would otherwise not report the error again in time.
-        cluster.experiment.log.failed_creates |= self._earlier_failed_creates
-        if boards := pace.list_early_boards(obj for manifest, obj in applier.applied if not list_hook_events(manifest)):
-            await cluster.report_before_next_pass(boards)
-        await cluster.settle()
+        async with time_retries(cluster, _list_workloads(release.main), pace.retries):
+            await applier.apply(release.main, in_turn=pace.in_turn)
+            await _remove_job_deadlines(cluster, applier, release.main)
+            # Carry over the errors of controllers that could not create pods before the change. They may be in a
+            # long backoff, and would otherwise not report the error again in time.
+            cluster.experiment.log.failed_creates |= self._earlier_failed_creates
+            applied = (obj for manifest, obj in applier.applied if not list_hook_events(manifest))
+            if boards := pace.list_early_boards(applied):
+                await cluster.report_before_next_pass(boards)
+            await cluster.settle()
         self._hook_failures = await _run_hooks(cluster, applier, release.after)
 
     async def describe(self, *, scripts: bool = True) -> Prediction:
@@ -253,6 +258,8 @@ class Application:
         if cluster.is_upstream and not any(outcome.stuck for outcome in outcomes):
             failures += _iter_rollout_races(cluster)
         if scripts:
+            if not self._expects_room:
+                failures += _iter_stuck_replicas(cluster, outcomes)
             if _races_with_controllers(cluster, self._manifests):
                 failures += _iter_races_for_room(cluster, list(workloads), placements)
             failures += await check_containers(cluster, _list_started_pods(cluster, placements))
@@ -439,6 +446,14 @@ def _is_stuck(kind: str, workload: JsonObject, *, upstream: bool) -> bool:
         outdated = status.get("replicas", 0) - status.get("updatedReplicas", 0)
         return bool(outdated > (get_nested(spec, "updateStrategy.rollingUpdate.partition") or 0))
     return False
+
+
+def _iter_stuck_replicas(cluster: ClusterCopy, outcomes: Sequence[WorkloadOutcome]) -> Iterator[str]:
+    """Yield a failure for each updated workload that keeps pods for which their boards still have no room."""
+    stuck = {pod.key for pod in list_stuck_pods(cluster)} if outcomes else ()
+    for outcome in outcomes:
+        if count := sum(get_namespaced_name(pod) in stuck for pod in outcome.kept):
+            yield f"{outcome.name} would keep pods that got no room on their boards ({count}); delete them first"
 
 
 def _iter_rollout_races(cluster: ClusterCopy) -> Iterator[str]:

@@ -23,7 +23,7 @@ from kube32_sim.features.preview.cluster_copy.new_nodes import ArrivalOrder, add
 from kube32_sim.features.preview.cluster_copy.pod_roles import honors_deletion_cost, is_waiting_for_room
 from kube32_sim.features.preview.cluster_copy.running import MAX_JOB_BACKOFF, ClusterCopy
 from kube32_sim.features.preview.cluster_copy.stand_ins import build_twin
-from kube32_sim.features.preview.cluster_copy.waiting_pods import move_pods
+from kube32_sim.features.preview.cluster_copy.waiting_pods import move_pods, retry_failed_daemons
 from kube32_sim.features.preview.questions.apply.manifests import Applier
 from kube32_sim.features.preview.questions.explain.pod_changes import ProposedChange
 from kube32_sim.features.preview.results import Workload
@@ -103,6 +103,7 @@ async def make_changes(
         else:
             await _replace_pod(cluster, pod, changes)
     await cluster.settle()
+    await retry_failed_daemons(cluster)
     await move_pods(cluster, (change.moved_pod for change in changes if change.moved_pod))
     return manifests
 
@@ -129,6 +130,7 @@ async def _update_workload(
     if workload.kind == "Job":
         await cluster.client.delete(resource, owner.namespace, owner.name, options={"propagationPolicy": "Background"})
         await cluster.settle()
+        await retry_failed_daemons(cluster)
         # The generated selector has the old UID, which validation accepts only as a manual one.
         job = {"metadata": {"name": owner.name}, "spec": {**obj["spec"], "manualSelector": True}}
         await cluster.client.create(resource, owner.namespace, job)
@@ -154,6 +156,7 @@ async def _replace_pod(cluster: ClusterCopy, pod: JsonObject, changes: Sequence[
     await _release_quotas(cluster, pod)
     if stored.get_field_value("spec.nodeName") and get_controller_of(pod) is None:
         await cluster.settle()  # Pending pods can take its room before the user has created it again.
+        await retry_failed_daemons(cluster)
     await cluster.client.create(POD_RESOURCE, pod["metadata"]["namespace"], new)
 
 

@@ -23,8 +23,12 @@ from kube32_sim.features.preview.cluster_copy.new_nodes import (
 )
 from kube32_sim.features.preview.cluster_copy.pod_roles import describe_startup_problem, is_tied_to_node
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
-from kube32_sim.features.preview.cluster_copy.waiting_pods import list_contested_boards, list_waiting_pods
-from kube32_sim.features.preview.questions.apply.pace import DEFAULT_PACE, Pace
+from kube32_sim.features.preview.cluster_copy.waiting_pods import (
+    list_contested_boards,
+    list_waiting_pods,
+    time_retries,
+)
+from kube32_sim.features.preview.questions.apply.pace import DEFAULT_PACE, Pace, list_retry_paces
 from kube32_sim.features.preview.questions.apply.placements import PlacementReporter, count_desired_pods
 from kube32_sim.features.preview.questions.apply.prediction import list_other_paces, predict
 from kube32_sim.features.preview.questions.explain.actions import InapplicableChangeError, get_owner, make_changes
@@ -110,6 +114,8 @@ class SuggestionTrials:
             # No order by size puts the workload behind a rival of its own size, or behind both smaller and larger ones.
             arrivals.append(_Arrival(ArrivalOrder.LARGE_PENDING_FIRST, last=self._workload))
         other_paces = list_other_paces(self._cluster, self._manifests)
+        if any(change.edit for change in changes):
+            other_paces = list(dict.fromkeys([*other_paces, *list_retry_paces(self._cluster, [self._workload])]))
         results: list[TrialResult] = []
         for arrival, pace in product(arrivals, (DEFAULT_PACE, *other_paces)):
             result = await self._try(changes, arrival, pace=pace)
@@ -175,9 +181,10 @@ class SuggestionTrials:
     ) -> TrialResult | None:
         cluster = self._cluster
         try:
-            manifests = await make_changes(
-                cluster, changes, self._pod, self._workload, self._manifests, order=arrival.order, last=arrival.last
-            )
+            async with time_retries(cluster, [self._workload], pace.retries):
+                manifests = await make_changes(
+                    cluster, changes, self._pod, self._workload, self._manifests, order=arrival.order, last=arrival.last
+                )
         except (ApiError, InapplicableChangeError):
             cluster.scheduler.hold_back(cluster.has_given_up_preempting)  # The end of a trial does not release pods.
             return None

@@ -26,9 +26,9 @@ from kube32_sim.features.preview.questions.apply.containers import (
     runs_script,
 )
 from kube32_sim.features.preview.questions.apply.manifests import Applier, is_workload, list_hook_events
-from kube32_sim.features.preview.questions.apply.pace import DEFAULT_PACE, Pace, list_report_paces
+from kube32_sim.features.preview.questions.apply.pace import DEFAULT_PACE, REPORT_RACE, Pace, list_report_paces
 from kube32_sim.features.preview.questions.apply.placements import report_moved_victims, report_reasons
-from kube32_sim.features.preview.questions.apply.prediction import REPORT_RACE, count_requested_pods, predict
+from kube32_sim.features.preview.questions.apply.prediction import count_requested_pods, predict
 from kube32_sim.features.preview.questions.how_many.capacity import (
     MAX_PODS,
     CapacityEstimate,

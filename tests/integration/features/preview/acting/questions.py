@@ -87,6 +87,16 @@ def check_apply(scenario: Scenario) -> Verdict:
         return answer.judge(holds=has_all_pods(cluster, scenario.manifests))
 
 
+def check_update(scenario: Scenario) -> Verdict | None:
+    """Roll out a new template for the last Deployment."""
+    deployments = [obj for obj in scenario.existing if obj["kind"] == "Deployment"]
+    if not deployments:
+        return None
+    updated = deepcopy(deployments[-1])
+    updated["spec"]["template"]["metadata"]["annotations"] = {"version": "2"}
+    return check_apply(replace(scenario, manifests=[updated]))
+
+
 def check_how_many(scenario: Scenario) -> Verdict | None:
     workload = next((obj for obj in scenario.manifests if obj["kind"] == "Deployment"), None)
     if workload is None:
@@ -375,6 +385,7 @@ class Question(NamedTuple):
 
 QUESTIONS = {
     "apply": Question(check_apply, spare_nodes=1),
+    "update": Question(check_update, spare_nodes=1, has_file=False, limit_chance=0.8),
     "explain": Question(check_explain),
     "explain-pending": Question(check_explain, has_file=False),
     "nodes-needed": Question(check_nodes_needed),
