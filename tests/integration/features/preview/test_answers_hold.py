@@ -531,3 +531,13 @@ def test_explain_allows_for_a_failed_daemon_that_takes_the_freed_room():
     ]
     scenario = Scenario({**KUBERNETES, "scheduler_profile": "kestrel"}, [MACHINE], existing, [])
     assert not check_explain(scenario).startswith("wrong")
+
+
+def test_explain_drops_an_edit_after_which_a_job_reaches_its_backoff_limit():
+    nodes = [BOARD, build_node("n1", "esp32"), build_node("n2", "cardputer")]
+    existing = [
+        with_limit(build_workload("Pod", "first", "20Ki"), "80Ki"),
+        with_limit(build_workload("Job", "task", "60Ki", 3, nodeSelector={HOSTNAME: "n0"}), "120Ki"),
+        with_limit(build_workload("Pod", "second", "20Ki"), "40Ki"),
+    ]
+    assert check_explain(Scenario({"profile": "kestrel"}, nodes, existing, [])) == "no"

@@ -22,7 +22,7 @@ from kube32_sim.features.preview.cluster_copy.new_nodes import (
     list_arrival_orders,
 )
 from kube32_sim.features.preview.cluster_copy.pod_roles import describe_startup_problem, is_tied_to_node
-from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
+from kube32_sim.features.preview.cluster_copy.running import MAX_FAILED_PODS, ClusterCopy
 from kube32_sim.features.preview.cluster_copy.waiting_pods import (
     list_contested_boards,
     list_waiting_pods,
@@ -193,6 +193,7 @@ class SuggestionTrials:
         if self._has_done_harm(changes, created, allowed=Counter()) or self._has_won_race_on_board():
             return None
         victims = PlacementReporter(cluster, {}).list_victims()
+        is_failing = self._is_failing_job()  # The prediction starts to count failures afresh.
         if manifests:
             prediction = await predict(cluster, manifests, scripts=False, pace=pace)
             has_new_problem = not _list_other_problems(prediction) <= self._problems
@@ -207,7 +208,7 @@ class SuggestionTrials:
             return None
         still_pending = self._count_missing_pods(cluster)
         node = self._find_node(changes)
-        if node is None or still_pending >= self.missing:
+        if node is None or still_pending >= self.missing or is_failing or self._is_failing_job():
             return None
         names = dict.fromkeys(victim.pod for victim in victims if victim.pod != get_namespaced_name(self._pod))
         return TrialResult(node, tuple(names), helped=self.missing - still_pending, still_pending=still_pending)
@@ -232,6 +233,14 @@ class SuggestionTrials:
                 return True
         failing = Counter(item.pod.workload for item in placements if not item.would_run and item.pod.key not in lost)
         return any(workload != self._workload for workload in failing - allowed)
+
+    def _is_failing_job(self) -> bool:
+        """Return whether the copy has stopped replacing the pods of the workload, which is a Job.
+
+        In a cluster, the Job goes on to its backoff limit, and then loses its running pods too.
+        """
+        job = get_owner(self._cluster, self._workload) if self._workload.kind == "Job" else None
+        return job is not None and self._cluster.experiment.failed_pods[job.uid] >= MAX_FAILED_PODS
 
     def _has_won_race_on_board(self) -> bool:
         """Return whether a pod of the workload has started in freed room for which another workload's pod waits.
