@@ -69,8 +69,9 @@ async def measure_writes(bench: Bench) -> list[Measurement]:
     import aetcd
 
     count, samples = bench.scale_count(4000), []
-    async with _run_etcd() as etcd:
-        client = aetcd.Client(*etcd.endpoint)
+    # A store refuses an etcd that holds other keys, so the plain puts go to a second one.
+    async with _run_etcd() as etcd, _run_etcd() as plain_etcd:
+        client = aetcd.Client(*plain_etcd.endpoint)
         await client.connect()
         for run in range(2 * bench.runs - 1):
 
