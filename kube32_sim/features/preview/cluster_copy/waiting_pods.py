@@ -100,15 +100,16 @@ async def retry_failed_daemons(cluster: ClusterCopy) -> None:
 
 
 def list_stuck_pods(cluster: ClusterCopy) -> list[StoredObject]:
-    """Return the pods that wait for room on their boards, or that have failed for lack of it and are not replaced.
+    """Return the pods that wait for room on their boards, or that have failed for lack of it and get no other node.
 
     kube32 never replaces the failed pod of a Deployment or a DaemonSet, which therefore keeps the place of a replica.
+    Kubernetes does, but a daemon's replacement goes to the same node.
     """
     store = cluster.store
-    pods = () if cluster.is_upstream else store.list(PODS)
-    failed = (pod for pod in pods if pod.get_field_value("status.phase") == "Failed" and not pod.deleting)
+    kinds = ("DaemonSet",) if cluster.is_upstream else ("Deployment", "DaemonSet")
+    failed = (pod for pod in store.list(PODS) if pod.get_field_value("status.phase") == "Failed" and not pod.deleting)
     rejected = (pod for pod in failed if pod.get_object()["status"].get("reason", "").startswith("OutOf"))
-    replicas = (pod for pod in rejected if find_workload(store, pod.get_object()).kind in ("Deployment", "DaemonSet"))
+    replicas = (pod for pod in rejected if find_workload(store, pod.get_object()).kind in kinds)
     return [*list_waiting_pods(cluster), *replicas]
 
 

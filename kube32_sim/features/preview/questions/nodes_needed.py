@@ -115,8 +115,8 @@ async def count_needed_nodes(
     # `list_node_templates` groups nodes by the labels that pending pods select. Call it on `cluster`, because the
     # manifests have not been applied to `fresh`, which therefore lacks their pending pods.
     waiting = list_stuck_pods(cluster)
-    # Pods that fit without a new node may need one if a board reports early.
-    may_need_first_node = not new_nodes and any(pace.early_groups for pace in list_other_paces(cluster, manifests))
+    # Pods that fit without a new node may need one at another pace.
+    may_need_first_node = not new_nodes and bool(list_other_paces(cluster, manifests))
     kinds = list_node_templates(cluster, waiting) if result.unplaced or may_need_first_node else ()
     templates = [item for item in (*kinds, *new_nodes.values()) if item.name not in new_nodes]
     plenty = _count_plenty_of_nodes(cluster, len({item.name for item in templates})) if templates else 0

@@ -52,6 +52,12 @@ def fits_only_in_turn(cluster: ClusterCopy, workloads: Sequence[Workload]) -> bo
     return bool(results and results[0] and not results[1])
 
 
+def is_room_tight(cluster: ClusterCopy) -> bool:
+    """Return whether another order could leave one of the experiment's new pods without room."""
+    created = filter(None, map(cluster.store.get_by_uid, cluster.experiment.log.created))
+    return not all(_fits_twice(cluster, pod.key, pod.get_object()) for pod in created if not pod.deleting)
+
+
 def _try_orders(cluster: ClusterCopy, in_turn: Sequence[Workload]) -> list[Counter[Workload]]:
     """Count the pods without room in the copy's order, and then in others. Return [] if the order cannot matter."""
     store = cluster.store

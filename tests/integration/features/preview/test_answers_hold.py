@@ -409,9 +409,14 @@ def build_priority_race() -> Scenario:
     return Scenario(KUBERNETES, [MACHINE, build_node("n1", "linux")], [old], manifests)
 
 
-@pytest.mark.parametrize("check", [check_apply, check_nodes_needed])
-def test_preview_names_the_race_in_which_a_later_urgent_pod_preempts_a_bare_one(check):
-    assert check(build_priority_race()) == "race"
+def test_preview_names_the_race_in_which_a_later_urgent_pod_preempts_a_bare_one():
+    assert check_apply(build_priority_race()) == "race"
+
+
+def test_nodes_needed_adds_a_node_that_ends_the_race_with_a_later_urgent_pod():
+    scenario = build_priority_race()
+    assert ask_about(scenario, "--nodes-needed").status["nodesNeeded"]["total"] == 1
+    assert check_nodes_needed(scenario) == "yes"
 
 
 def test_preview_advises_applying_a_pod_last_that_a_later_one_may_preempt():
@@ -541,3 +546,25 @@ def test_explain_drops_an_edit_after_which_a_job_reaches_its_backoff_limit():
         with_limit(build_workload("Pod", "second", "20Ki"), "40Ki"),
     ]
     assert check_explain(Scenario({"profile": "kestrel"}, nodes, existing, [])) == "no"
+
+
+def test_nodes_needed_is_no_while_a_linux_node_keeps_rejecting_its_daemon_pod():
+    existing = [build_workload("Pod", "old", "12800Mi"), build_workload("DaemonSet", "agent", "4000Mi")]
+    scenario = Scenario({**KUBERNETES, "scheduler_profile": "kestrel"}, [MACHINE], existing, [])
+    assert check_nodes_needed(scenario) == "no"
+
+
+@pytest.mark.parametrize("check", [check_apply, check_nodes_needed])
+def test_answer_allows_for_a_pod_that_is_placed_before_more_urgent_ones(check):
+    nodes = [MACHINE, build_node("n1", "linux", "b"), build_node("n2", "linux")]
+    existing = [
+        build_workload("DaemonSet", "agent", "1280Mi"),
+        build_workload("Pod", "old", "7200Mi"),
+        build_workload("Deployment", "web", "4800Mi", 3),
+    ]
+    manifests = [
+        build_workload("Pod", "first", "1600Mi"),
+        build_workload("Job", "task", "3200Mi", 3, priorityClassName="urgent"),
+        build_workload("Pod", "last", "4800Mi"),
+    ]
+    assert not check(Scenario(KUBERNETES, nodes, existing, manifests)).startswith("wrong")

@@ -37,7 +37,11 @@ from kube32_sim.features.preview.questions.apply.warnings import (
     check_unready_pods,
     find_rollout_hold,
 )
-from kube32_sim.features.preview.questions.pod_order import fits_only_in_turn, list_order_dependent_workloads
+from kube32_sim.features.preview.questions.pod_order import (
+    fits_only_in_turn,
+    is_room_tight,
+    list_order_dependent_workloads,
+)
 from kube32_sim.features.preview.results import Placement, Prediction, PreviewError, Workload, WorkloadOutcome
 from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS
 from kube32_sim.features.preview.warnings import Kind
@@ -108,10 +112,14 @@ async def predict(
     Raises:
         PreviewError: The scheduling algorithm does not support a node or pod.
     """
-    paces = _list_board_paces(cluster, manifests) if scripts else ()
+    paces = _list_board_paces(cluster, manifests) if scripts else []
     application = Application(cluster, manifests, is_partial=is_partial)
     await application.run(details=details, limit=limit, pace=pace)
     prediction = await application.describe(scripts=scripts)
+    # `describe` has tried the other order with the scheduler alone, which may break ties differently.
+    is_yes = scripts and not prediction.list_problems()
+    if is_yes and _races_with_controllers(cluster, manifests) and is_room_tight(cluster):
+        paces.append(Pace(in_turn=True))
     if paces and not prediction.rejections and (race := await _find_race(cluster, manifests, prediction, paces)):
         return replace(prediction, failures=[*prediction.failures, race])
     return prediction
