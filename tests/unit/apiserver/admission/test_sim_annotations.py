@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
@@ -10,11 +12,12 @@ from kube32_sim.apiserver.admission.plugins import AdmissionConfig
 from kube32_sim.apiserver.admission.plugins.pod_security import POD_TEMPLATE_PATHS
 from kube32_sim.cluster.controller_table import CONTROLLERS
 from kube32_sim.cluster.registry_factory import build_admission_config
+from kube32_sim.kubelet.runtime.behaviors import BehaviorSet
 from kube32_sim.options import ServeOptions
 from tests.support import admission
 from tests.support.objects import job, pod
 from tests.support.strategies import TABLE
-from tests.unit.apiserver.admission.helpers import context, mutated
+from tests.unit.apiserver.admission.helpers import context
 
 PODS, NODES, DEPLOYMENTS, JOBS = ("", "pods"), ("", "nodes"), ("apps", "deployments"), ("batch", "jobs")
 WARNINGS_ENABLED = AdmissionConfig(sim_annotations=True, annotation_warnings=True)
@@ -107,8 +110,9 @@ def test_missing_run_seconds_warns_on_create_only(policy: str) -> None:
     ],
 )
 def test_run_seconds_warning_depends_on_container_behavior(spec: JsonObject, warnings: list[str]) -> None:
-    behaviors = {("sim.kube32.io", "containerbehaviors"): [{"metadata": {"name": "b"}, "spec": spec}]}
-    assert mutated(batch_pod(), context("pods", behaviors), WARNINGS_ENABLED) == warnings
+    behaviors = BehaviorSet()
+    behaviors.replace_all([{"metadata": {"name": "b"}, "spec": spec}])
+    assert warnings_for(PODS, batch_pod(), config=replace(WARNINGS_ENABLED, find_behavior=behaviors.find)) == warnings
 
 
 def test_run_seconds_warning_is_omitted_for_bounded_or_long_running_pods() -> None:
