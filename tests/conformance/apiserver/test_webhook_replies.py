@@ -32,13 +32,21 @@ def create_config_map(pair: ServerPair, version: str) -> JsonObject:
     return pair.real.send(Request("POST", "/api/v1/namespaces/default/configmaps?dryRun=All", body, {})).body
 
 
+def answer_admission(server: WebhookServer, reply: Reply) -> None:
+    """Keep the reply from the conversions that kube-apiserver's watch cache requests in the background."""
+    admit, convert = reply.build_handler(server), Reply().build_handler(server)
+    server.handlers["hook"] = lambda request: (convert if "desiredAPIVersion" in request else admit)(request)
+
+
 def install(pair: ServerPair, server: WebhookServer, version: str) -> None:
     pair.real.send(Request("POST", CONFIGURATIONS, build_configuration(server, version), {}))
     pair.real.send(Request("POST", CRDS, build_crd(server, version), {}))
-    server.handlers["hook"] = Reply(response={"allowed": False}).build_handler(server)
+    answer_admission(server, Reply(response={"allowed": False}))
     until(lambda: create_config_map(pair, version)["kind"] == "Status", "the webhook is called")
     create_part = Request("POST", f"/apis/{version}.example.com/v1/parts", build_part(version), {})
     until(lambda: pair.real.send(create_part).code == 201, "the CRD is served")
+    list_cached = Request("GET", f"/apis/{version}.example.com/v2/parts?resourceVersion=0", None, {})
+    until(lambda: pair.real.send(list_cached).body.get("items"), "the watch cache has converted the object")
 
 
 @pytest.fixture(scope="module")
@@ -55,7 +63,7 @@ def server(pair: ServerPair) -> Iterator[WebhookServer]:
 
 @pytest.mark.parametrize("reply", ADMISSION_REPLIES.values(), ids=ADMISSION_REPLIES)
 def test_admission_reply_has_expected_outcome(pair: ServerPair, server: WebhookServer, reply: Reply) -> None:
-    server.handlers["hook"] = reply.build_handler(server)
+    answer_admission(server, reply)
     assert_outcome(reply, create_config_map(pair, reply.version))
 
 
