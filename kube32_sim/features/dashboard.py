@@ -6,8 +6,10 @@ those rules. Only the page of the same version reads it, so its fields may chang
 
 from __future__ import annotations
 
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Callable
+from functools import cache
 
+import orjson
 from aiohttp import web
 
 from kube32_sim.apimachinery.meta import get_annotations
@@ -33,6 +35,7 @@ from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestC
 from kube32_sim.options import Firmware
 from kube32_sim.scheduler.kube32.model import compute_pod_request, index_amounts_by_name, read_node
 from kube32_sim.scheduler.kubernetes.requests import compute_pod_requests, parse_amounts
+from kube32_sim.storage.objects import HeartbeatRevision, StoredObject
 
 _SUMMARIZED_KINDS = {("", "Node"), ("", "Pod"), ("batch", "Job")}
 
@@ -59,9 +62,16 @@ class _SummarizingCodec(VersioningCodec):
         self.key = "summary"
         self._firmware = firmware
 
-    def _convert(self, resource_type: ResourceType, obj: JsonObject) -> JsonObject:
-        summary = summarize(resource_type.group, resource_type.kind, obj, self._firmware)
-        return {**super()._convert(resource_type, obj), "summary": summary}
+    def _encode_without_type(self, resource_type: ResourceType, stored: StoredObject) -> bytes:
+        # No summary has a timestamp, so all heartbeats of a node share one.
+        source = stored.base if isinstance(stored, HeartbeatRevision) else stored
+        field = source.summarize(_get_field_encoder(resource_type.group, resource_type.kind, self._firmware))
+        return b"%b,%b}" % (stored.get_raw_without_managed_fields()[:-1], field)
+
+
+@cache  # A stored object retains its summaries by function.
+def _get_field_encoder(group: str, kind: str, firmware: Firmware) -> Callable[[JsonObject], bytes]:
+    return lambda obj: b'"summary":' + orjson.dumps(summarize(group, kind, obj, firmware))
 
 
 def summarize(group: str, kind: str, obj: JsonObject, firmware: Firmware) -> JsonObject:

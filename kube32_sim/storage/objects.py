@@ -289,10 +289,13 @@ class StoredObject:
 
     def copy_without_managed_fields(self) -> JsonObject:
         """Like `copy`, but skip the managedFields, which take longer to decode than the rest of most objects."""
-        raw = self.raw
-        start = raw.rfind(b"," + _MANAGED_FIELDS_MARKER, 0, self._meta_end)  # They come last in the metadata.
-        obj: JsonObject = orjson.loads(raw if start < 0 else raw[:start] + raw[self._meta_end - 1 :])
+        obj: JsonObject = orjson.loads(self.get_raw_without_managed_fields())
         return obj
+
+    def get_raw_without_managed_fields(self) -> bytes:
+        raw, end = self.raw, self._meta_end
+        start = raw.rfind(b"," + _MANAGED_FIELDS_MARKER, 0, end)  # They come last in the metadata.
+        return raw if start < 0 else raw[:start] + raw[end - 1 :]
 
     def summarize(self, function: Callable[[JsonObject], T]) -> T:
         """Return `function(self.get_object())`, which is computed once and retained for as long as this revision.

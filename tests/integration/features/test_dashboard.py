@@ -37,3 +37,24 @@ def test_lists_and_watches_have_summaries(api: Http) -> None:
 def test_other_clients_get_no_summary(api: Http) -> None:
     api.get(f"{PODS}?simSummary=true")
     assert "summary" not in api.get(PODS)["items"][0]
+
+
+@pytest.mark.parametrize("path", ["/api/v1/nodes/esp32-node-01", f"{PODS}/lamp"])
+def test_summary_replaces_only_the_managed_fields(api: Http, path: str) -> None:
+    expected, summarized = api.get(path), api.get(f"{path}?simSummary=true")
+    del expected["metadata"]["managedFields"], summarized["summary"]
+    assert summarized == expected
+
+
+def test_node_summary_follows_changes_between_heartbeats() -> None:
+    with Cluster(clock="virtual", nodes=1) as cluster, closing(Http(cluster.url)) as http:
+
+        def read_node_after_heartbeats():
+            cluster.advance("1m")
+            return http.get("/api/v1/nodes/esp32-node-01?simSummary=true")
+
+        first, second = read_node_after_heartbeats(), read_node_after_heartbeats()
+        assert second["summary"] == first["summary"]
+        assert second["status"]["conditions"] != first["status"]["conditions"]
+        cluster.fault("esp32-node-01", "stopped")
+        assert read_node_after_heartbeats()["summary"]["columns"]["Status"] == "NotReady"
