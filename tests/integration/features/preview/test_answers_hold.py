@@ -233,7 +233,7 @@ def test_explain_does_not_advise_a_rollout_whose_pods_race_with_another_on_their
         build_workload("DaemonSet", "agent", "30Ki", image=WASM_IMAGE),
         build_workload("Pod", "pending", "60Ki", image=WASM_IMAGE),
     ]
-    assert not check_explain(Scenario({"strict": True}, [BOARD], existing, [])).startswith("wrong")
+    assert check_explain(Scenario({"strict": True}, [BOARD], existing, [])) == "yes"
 
 
 def test_explain_does_not_advise_recreating_a_waiting_pod_whose_room_a_pending_one_takes_meanwhile():
@@ -277,7 +277,7 @@ def test_explain_does_not_advise_a_rollout_whose_room_a_pending_pod_takes_while_
         build_workload("Pod", "xrival", "4800Mi"),
     ]
     scenario = Scenario(options, [MACHINE, build_node("n1", "linux")], existing, [])
-    assert not check_explain(scenario).startswith("wrong")
+    assert check_explain(scenario) == "yes"
 
 
 def build_report_race(*later) -> Scenario:
@@ -473,7 +473,7 @@ def test_nodes_needed_moves_a_failed_replica_that_kube32_never_replaces():
         build_workload("Deployment", "large", "160Ki"),
     ]
     scenario = Scenario({}, [build_node("n0", "cardputer"), build_node("n1", "esp32")], existing, [])
-    assert not check_nodes_needed(scenario).startswith("wrong")
+    assert check_nodes_needed(scenario) == "yes"
 
 
 def test_nodes_needed_is_no_while_a_board_has_rejected_its_daemon_pod():
@@ -535,7 +535,7 @@ def test_explain_allows_for_a_failed_daemon_that_takes_the_freed_room():
         build_workload("DaemonSet", "agent", "4000Mi"),
     ]
     scenario = Scenario({**KUBERNETES, "scheduler_profile": "kestrel"}, [MACHINE], existing, [])
-    assert not check_explain(scenario).startswith("wrong")
+    assert check_explain(scenario) == "yes"
 
 
 def test_explain_drops_an_edit_after_which_a_job_reaches_its_backoff_limit():
@@ -554,8 +554,8 @@ def test_nodes_needed_is_no_while_a_linux_node_keeps_rejecting_its_daemon_pod():
     assert check_nodes_needed(scenario) == "no"
 
 
-@pytest.mark.parametrize("check", [check_apply, check_nodes_needed])
-def test_answer_allows_for_a_pod_that_is_placed_before_more_urgent_ones(check):
+@pytest.mark.parametrize(("check", "verdict"), [(check_apply, "race"), (check_nodes_needed, "yes")])
+def test_answer_allows_for_a_pod_that_is_placed_before_more_urgent_ones(check, verdict):
     nodes = [MACHINE, build_node("n1", "linux", "b"), build_node("n2", "linux")]
     existing = [
         build_workload("DaemonSet", "agent", "1280Mi"),
@@ -567,4 +567,4 @@ def test_answer_allows_for_a_pod_that_is_placed_before_more_urgent_ones(check):
         build_workload("Job", "task", "3200Mi", 3, priorityClassName="urgent"),
         build_workload("Pod", "last", "4800Mi"),
     ]
-    assert not check(Scenario(KUBERNETES, nodes, existing, manifests)).startswith("wrong")
+    assert check(Scenario(KUBERNETES, nodes, existing, manifests)) == verdict
