@@ -16,13 +16,13 @@ from kube32_sim.features.preview.cluster_copy.new_nodes import (
     NodeTemplate,
     add_nodes,
 )
+from kube32_sim.features.preview.cluster_copy.pod_moves import move_pods
 from kube32_sim.features.preview.cluster_copy.pod_roles import (
     describe_startup_problem,
     is_refused_by_kubelet,
     is_tied_to_node,
 )
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
-from kube32_sim.features.preview.cluster_copy.waiting_pods import move_pods
 from kube32_sim.features.preview.questions.apply.pace import DEFAULT_PACE, Pace
 from kube32_sim.features.preview.questions.apply.placements import (
     PlacementReporter,

@@ -24,13 +24,14 @@ from kube32_sim.features.preview.cluster_copy.new_nodes import (
     list_node_templates,
 )
 from kube32_sim.features.preview.cluster_copy.opening import reopen_copy
+from kube32_sim.features.preview.cluster_copy.pod_moves import needs_moving
 from kube32_sim.features.preview.cluster_copy.pod_roles import (
     is_driver_pod,
     is_refused_by_kubelet,
     is_tied_to_node,
 )
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
-from kube32_sim.features.preview.cluster_copy.waiting_pods import list_stuck_pods, list_waiting_pods, needs_moving
+from kube32_sim.features.preview.cluster_copy.waiting_pods import list_stuck_pods, list_waiting_pods
 from kube32_sim.features.preview.questions.apply.containers import check_containers
 from kube32_sim.features.preview.questions.apply.pace import DEFAULT_PACE
 from kube32_sim.features.preview.questions.apply.placements import (

@@ -8,8 +8,8 @@ from typing import NamedTuple
 
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.features.preview.cluster_copy.retries import RetryTiming, list_rollout_rivals
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
-from kube32_sim.features.preview.cluster_copy.waiting_pods import RetryTiming, list_rollout_rivals
 from kube32_sim.features.preview.results import Workload
 from kube32_sim.features.preview.warnings import Kind
 

@@ -16,8 +16,9 @@ from kube32_sim.features.preview.accounting.services import iter_service_failure
 from kube32_sim.features.preview.cluster_copy.change_log import find_workload, list_workload_pods
 from kube32_sim.features.preview.cluster_copy.loading import remove_deadline
 from kube32_sim.features.preview.cluster_copy.opening import reopen_copy
+from kube32_sim.features.preview.cluster_copy.retries import postpone_retries
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
-from kube32_sim.features.preview.cluster_copy.waiting_pods import list_stuck_pods, time_retries
+from kube32_sim.features.preview.cluster_copy.waiting_pods import list_stuck_pods
 from kube32_sim.features.preview.questions.apply.bystanders import BystanderCheck
 from kube32_sim.features.preview.questions.apply.containers import check_containers
 from kube32_sim.features.preview.questions.apply.manifests import (
@@ -225,7 +226,7 @@ class Application:
         if self._hook_failures:
             return
         await cluster.catch_up()
-        async with time_retries(cluster, _list_workloads(release.main), pace.retries):
+        async with postpone_retries(cluster, _list_workloads(release.main), pace.retries):
             await applier.apply(release.main, in_turn=pace.in_turn)
             await _remove_job_deadlines(cluster, applier, release.main)
             # Carry over the errors of controllers that could not create pods before the change. They may be in a

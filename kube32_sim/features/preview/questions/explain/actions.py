@@ -20,10 +20,11 @@ from kube32_sim.client import PRIORITY_CLASSES
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.cluster_copy.change_log import find_workload, list_workload_pods
 from kube32_sim.features.preview.cluster_copy.new_nodes import ArrivalOrder, add_nodes, schedule_by_size
+from kube32_sim.features.preview.cluster_copy.pod_moves import move_pods
 from kube32_sim.features.preview.cluster_copy.pod_roles import honors_deletion_cost, is_waiting_for_room
+from kube32_sim.features.preview.cluster_copy.retries import retry_failed_daemons
 from kube32_sim.features.preview.cluster_copy.running import MAX_JOB_BACKOFF, ClusterCopy
 from kube32_sim.features.preview.cluster_copy.stand_ins import build_twin
-from kube32_sim.features.preview.cluster_copy.waiting_pods import move_pods, retry_failed_daemons
 from kube32_sim.features.preview.questions.apply.manifests import Applier
 from kube32_sim.features.preview.questions.explain.pod_changes import ProposedChange
 from kube32_sim.features.preview.results import Workload

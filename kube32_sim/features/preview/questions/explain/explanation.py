@@ -19,8 +19,8 @@ from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.accounting.audit import Audit
 from kube32_sim.features.preview.accounting.census import take_census
 from kube32_sim.features.preview.cluster_copy.opening import reopen_copy
+from kube32_sim.features.preview.cluster_copy.pod_moves import needs_moving
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
-from kube32_sim.features.preview.cluster_copy.waiting_pods import needs_moving
 from kube32_sim.features.preview.questions.explain.actions import apply_changes
 from kube32_sim.features.preview.questions.explain.node_changes import (
     propose_node_additions,

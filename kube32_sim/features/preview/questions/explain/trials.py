@@ -22,12 +22,9 @@ from kube32_sim.features.preview.cluster_copy.new_nodes import (
     list_arrival_orders,
 )
 from kube32_sim.features.preview.cluster_copy.pod_roles import describe_startup_problem, is_tied_to_node
+from kube32_sim.features.preview.cluster_copy.retries import postpone_retries
 from kube32_sim.features.preview.cluster_copy.running import MAX_FAILED_PODS, ClusterCopy
-from kube32_sim.features.preview.cluster_copy.waiting_pods import (
-    list_contested_boards,
-    list_waiting_pods,
-    time_retries,
-)
+from kube32_sim.features.preview.cluster_copy.waiting_pods import list_contested_boards, list_waiting_pods
 from kube32_sim.features.preview.questions.apply.pace import DEFAULT_PACE, Pace, list_retry_paces
 from kube32_sim.features.preview.questions.apply.placements import PlacementReporter, count_desired_pods
 from kube32_sim.features.preview.questions.apply.prediction import list_other_paces, predict
@@ -181,7 +178,7 @@ class SuggestionTrials:
     ) -> TrialResult | None:
         cluster = self._cluster
         try:
-            async with time_retries(cluster, [self._workload], pace.retries):
+            async with postpone_retries(cluster, [self._workload], pace.retries):
                 manifests = await make_changes(
                     cluster, changes, self._pod, self._workload, self._manifests, order=arrival.order, last=arrival.last
                 )
