@@ -101,7 +101,12 @@ async def measure_writes(bench: Bench) -> list[Measurement]:
     return [
         Measurement("etcd-writes", f"etcd: creates, {CONCURRENCY} at once", share, "% of puts", 60, True, note=note),
         Measurement(
-            "etcd-served", f"etcd: POST ConfigMap, {CONCURRENCY} connections", served.rate, "/s", note=percentiles
+            "etcd-served",
+            f"etcd: POST ConfigMap, {CONCURRENCY} connections",
+            served.rate,
+            "/s",
+            higher_is_better=True,
+            note=percentiles,
         ),
     ]
 
