@@ -291,7 +291,7 @@ def _iter_large_namespace_cases(bench: Bench) -> Iterator[Case]:
         requests = [Request("DELETE", f"{namespace}/services/web"), Request("DELETE", namespace)]
         yield (
             "deleting a namespace of 20,000 pods",
-            [*requests, Request("GET", namespace, until=b"SomeResourcesRemain")],
+            [*requests, Request("GET", namespace, until=b"NamespaceContentRemaining")],
         )
 
 
