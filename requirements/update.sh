@@ -4,10 +4,9 @@
 set -eu
 cd "$(dirname "$0")/.."
 
-# Skip the most recent releases: package mirrors may not have them yet, and they are the most likely to be yanked.
 compile() {
-    .run-venv/bin/uv pip compile --universal --python-version 3.11 --generate-hashes \
-        --exclude-newer "14 days" --no-annotate --custom-compile-command requirements/update.sh --quiet "$@"
+    .run-venv/bin/uv pip compile --universal --python-version "$(cat .python-version)" --generate-hashes \
+        --no-annotate --custom-compile-command requirements/update.sh --quiet "$@"
 }
 
 compile_project() {
@@ -17,7 +16,7 @@ compile_project() {
 compile_project --group venv --group dev --all-extras --output-file requirements/dev.txt "$@"
 compile_project --group venv --all-extras --constraint requirements/dev.txt --output-file requirements/runtime.txt
 compile_project --group docs --constraint requirements/dev.txt --output-file requirements/docs.txt "$@"
-.run-venv/bin/uv pip compile pyproject.toml requirements/wine.in --extra cel --python-version 3.12 --python-platform x86_64-pc-windows-msvc \
-    --generate-hashes --exclude-newer "14 days" --no-annotate --custom-compile-command requirements/update.sh --quiet \
+.run-venv/bin/uv pip compile pyproject.toml requirements/wine.in --extra cel --python-version "$(cat .python-version)" --python-platform x86_64-pc-windows-msvc \
+    --generate-hashes --no-annotate --custom-compile-command requirements/update.sh --quiet \
     --output-file requirements/wine.txt "$@"
 compile --group fuzz --constraint requirements/constraints.txt --output-file requirements/fuzz.txt "$@"
