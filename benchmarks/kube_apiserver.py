@@ -288,7 +288,7 @@ def main() -> None:
     etcd = options.etcd or ETCD.path()
     try:
         (version,) = re.findall(r"etcd Version: ([\d.]+)", subprocess.check_output([etcd, "--version"], text=True))
-    except (OSError, ValueError, subprocess.CalledProcessError):
+    except OSError, ValueError, subprocess.CalledProcessError:
         parser.error(f'invalid value "{etcd}" for --etcd: must be an etcd executable')
     results = uvloop.run(compare(etcd, select_workloads(version), quick=options.quick))
     report = (

@@ -104,7 +104,7 @@ def _to_utc(text: str, layout: str, parsed: tuple[list[int], str]) -> datetime:
     try:
         # Go accepts offsets up to 24:60, which datetime.timezone cannot represent.
         return datetime(*numbers, micro, tzinfo=UTC) - offset  # type: ignore[arg-type,misc]
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         raise TimeParseError(f"parsing time {_quote(text)}: day out of range") from None
 
 

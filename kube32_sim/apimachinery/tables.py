@@ -115,7 +115,7 @@ def to_epoch_seconds(time: str) -> float | None:
     """Convert a timestamp to Unix seconds. Return None if it is empty, invalid or Go's zero time."""
     try:
         seconds = parse_time(time)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
     return seconds if seconds > -62_135_596_800 else None
 

@@ -146,7 +146,7 @@ def _find_certificate_error(encoded: str) -> str | None:
             return "no PEM block headers are permitted"
         try:
             x509.load_der_x509_certificate(base64.b64decode(block["content"]))
-        except (ValueError, x509.InvalidVersion):
+        except ValueError, x509.InvalidVersion:
             return "x509: malformed certificate"
     return None if blocks else "must contain at least one CERTIFICATE PEM block"
 

@@ -37,7 +37,7 @@ async def _is_running_simulator(access: Access) -> bool:
     try:
         async with HttpClient(access, timeout=PROBE_TIMEOUT) as client:
             version = await client.request("GET", "/version")
-    except (ApiError, UnreachableError, KubeconfigError):  # The last means that the file's certificate is unusable.
+    except ApiError, UnreachableError, KubeconfigError:  # The last means that the file's certificate is unusable.
         return False
     finally:
         IS_PROBING_OLD_SERVER.reset(token)

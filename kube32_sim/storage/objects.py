@@ -304,7 +304,7 @@ class StoredObject:
         """
         try:
             summary: T = self._summaries[function]
-        except (AttributeError, KeyError):
+        except AttributeError, KeyError:
             summary = function(self.get_object())
             self._summaries = {**getattr(self, "_summaries", {}), function: summary}
         return summary

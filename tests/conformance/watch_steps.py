@@ -35,7 +35,7 @@ class Stream:
             while line := self._response.readline():
                 if line.strip():
                     self.events.append(parse_json(line.decode("utf-8", "replace")))
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             pass  # `close` shut down the socket.
         self.ended = True
 

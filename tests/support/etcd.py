@@ -89,7 +89,7 @@ class Etcd:
             with closing(HTTPConnection("127.0.0.1", self._health, timeout=WAIT_TIMEOUT)) as connection:
                 connection.request("GET", "/health")
                 return connection.getresponse().status == 200
-        except (OSError, HTTPException):
+        except OSError, HTTPException:
             return False
 
     def kill(self) -> None:

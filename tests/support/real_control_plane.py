@@ -118,7 +118,7 @@ class RealControlPlane:
                 connection.request("GET", path, headers={"Authorization": f"Bearer {self.token}"})
                 response = connection.getresponse()
                 response.read()
-            except (OSError, HTTPException):
+            except OSError, HTTPException:
                 connection.close()
                 return False
             return response.status == 200

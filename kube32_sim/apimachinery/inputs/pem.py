@@ -82,7 +82,7 @@ def _convert_errors(subject: str) -> Iterator[None]:
         yield
     except TypeError:  # how cryptography asks for a password
         raise InputError("encrypted keys are not supported") from None
-    except (ValueError, InvalidVersion, UnsupportedAlgorithm):
+    except ValueError, InvalidVersion, UnsupportedAlgorithm:
         raise InputError(f"the {subject} is malformed") from None
 
 

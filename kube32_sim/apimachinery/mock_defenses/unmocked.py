@@ -71,7 +71,7 @@ def is_file(path: str | os.PathLike[str]) -> bool:
     """Return whether a path leads to a regular file, as `os.path.isfile` does."""
     try:
         return S_ISREG(unmocked_os.stat(path).st_mode)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False
 
 
@@ -79,7 +79,7 @@ def is_link(path: str | os.PathLike[str]) -> bool:
     """Return whether a path is a symbolic link or, on Windows, a junction."""
     try:
         return bool(unmocked_os.readlink(path))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False
 
 

@@ -67,7 +67,7 @@ def encode_within_limits(value: Any) -> bytes:
     """
     try:
         encoded = orjson.dumps([[[[[[[[[[[[value]]]]]]]]]]]])[DEPTH_HEADROOM:-DEPTH_HEADROOM]
-    except (orjson.JSONEncodeError, RecursionError):
+    except orjson.JSONEncodeError, RecursionError:
         raise TooDeepError(MAX_DEPTH_MSG) from None
     if len(encoded) > 2 * MAX_VALUES and count_values(value) > MAX_VALUES:
         raise JsonError(f"the document contains more than {MAX_VALUES} values")

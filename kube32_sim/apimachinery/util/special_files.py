@@ -37,7 +37,7 @@ def describe_special_file(path: Path) -> str:
     """
     try:
         mode = path.stat().st_mode
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return ""
     kinds = [kind for matches, kind in _KINDS if matches(mode)]
     return kinds[0] if kinds else "an open file" * _is_fd_path(path)

@@ -86,7 +86,7 @@ def evaluate(root: Evaluator, variables: Mapping[str, Any], budget: EvaluationBu
     try:
         result = _try_evaluate(root, frame)
         frame.check_cost()
-    except (LimitExceededError, RecursionError):
+    except LimitExceededError, RecursionError:
         raise CostLimitError(LIMIT_EXCEEDED) from None
     finally:
         CURRENT_BUDGET.reset(token)

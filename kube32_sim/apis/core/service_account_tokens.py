@@ -160,7 +160,7 @@ def read_unverified_issuer(token: str) -> str:
         return ""
     try:
         claims = orjson.loads(_decode_base64url(parts[1]))
-    except (ValueError, binascii.Error):
+    except ValueError, binascii.Error:
         return ""
     issuer = claims.get("iss") if isinstance(claims, dict) else None
     return issuer if isinstance(issuer, str) else ""

@@ -99,7 +99,7 @@ class ChannelConnection:
                 while self._input_bytes > MAX_STDIN_BYTES:
                     self._input_consumed.clear()
                     await self._input_consumed.wait()
-        except (ConnectionError, binascii.Error):
+        except ConnectionError, binascii.Error:
             self._abort()
         on_disconnect()
 

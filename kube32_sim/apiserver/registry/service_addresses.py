@@ -111,7 +111,7 @@ class IPAddressManager:
                 await self._store.create(IP_ADDRESSES, name, address)
             elif is_new or existing.get_object()["spec"] != spec:
                 await self._store.update(IP_ADDRESSES, name, reassign)
-        except (KeyExistsError, KeyNotFoundError):
+        except KeyExistsError, KeyNotFoundError:
             raise TransactionConflictError from None
 
     async def _repair_service(self, key: str, now: str) -> None:

@@ -199,7 +199,7 @@ class ApiHandler:
                 if hdrs.WARNING in response.headers:
                     board_requests.limit_warnings(request, response)
                 await encode_response(request, response)
-        except (ConnectionError, asyncio.CancelledError):
+        except ConnectionError, asyncio.CancelledError:
             raise
         except Exception:
             _log_internal_error(request)

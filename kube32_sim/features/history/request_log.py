@@ -298,7 +298,7 @@ def _decode_request_body(data: bytes, content_type: str, info: RequestInfo, tabl
             obj, _ = bodies.decode_body(data, encoding, resource_type, field_validation.IGNORE)
             return {"apiVersion": resource_type.api_version, "kind": resource_type.kind, **obj}
         return bodies.decode_untyped(data, encoding)
-    except (ApiError, ValueError):  # The server rejects the malformed body too.
+    except ApiError, ValueError:  # The server rejects the malformed body too.
         return None
 
 
@@ -317,7 +317,7 @@ def _read_error_message(response: web.StreamResponse) -> str:
     if isinstance(response, web.Response) and isinstance(response.body, bytes):
         try:
             status = bodies.decode_untyped(response.body, negotiation.get_body_encoding(response.content_type))
-        except (ApiError, ValueError):
+        except ApiError, ValueError:
             status = None
         if isinstance(status, dict) and status.get("message"):
             return str(status["message"])

@@ -186,7 +186,7 @@ def parse_body(context: RequestContext, data: bytes) -> Any:
     expected = context.resource_type.api_version, context.resource_type.kind
     try:
         return bodies.decode_untyped(data, "protobuf", expected) if data.startswith(b"k8s\0") else orjson.loads(data)
-    except (ApiError, orjson.JSONDecodeError):
+    except ApiError, orjson.JSONDecodeError:
         return None
 
 

@@ -139,7 +139,7 @@ class NodeStatusManager:
         try:
             lease = await self._client.get(LEASES, LEASE_NAMESPACE, self.name)
             renewed = parse_time(lease["spec"]["renewTime"])
-        except (ApiError, KeyError, TypeError, ValueError):
+        except ApiError, KeyError, TypeError, ValueError:
             return None
         self._set_lease(lease)
         if reported_at and not self.reports_times:  # Only the Lease tells when this kubelet was last heard.

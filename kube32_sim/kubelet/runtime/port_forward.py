@@ -46,7 +46,7 @@ async def forward_port(
     try:
         while await _answer_request(reader, send, find_reply):
             pass
-    except (ValueError, asyncio.IncompleteReadError):
+    except ValueError, asyncio.IncompleteReadError:
         await send(_BAD_REQUEST)
 
 

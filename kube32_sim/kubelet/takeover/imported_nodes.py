@@ -95,7 +95,7 @@ def build_imported_type(text: str, node: JsonObject) -> NodeType | None:
 def _parse_amounts(text: str) -> Amounts | None:
     try:
         return {name: quantity.parse_value(amount) for name, amount in orjson.loads(text).items()}
-    except (ValueError, AttributeError, TypeError):
+    except ValueError, AttributeError, TypeError:
         return None
 
 

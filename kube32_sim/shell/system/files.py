@@ -92,7 +92,7 @@ class FileAccess:
         self.assumed = ""
         try:
             result = function()
-        except (OSError, NotSimulated):
+        except OSError, NotSimulated:
             self._apply_side_effects()
             raise
         self._apply_side_effects()

@@ -182,7 +182,7 @@ class MountTable:
     def _follow_links(self, names: tuple[str, ...]) -> tuple[str, ...]:
         try:
             return self.resolve("/" + "/".join(names), User()).names if names else ()
-        except (OSError, NotSimulated, StaleVolumeError):
+        except OSError, NotSimulated, StaleVolumeError:
             return names
 
     def _create_directory(self, names: tuple[str, ...]) -> None:

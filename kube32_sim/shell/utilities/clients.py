@@ -79,7 +79,7 @@ def _parse_url(process: Process, arguments: list[str], operands: list[str]) -> _
         default_port = _DEFAULT_PORTS[url.scheme]
         path = (url.path or "/") + (f"?{url.query}" if url.query else "")
         return _Url(url.scheme, url.hostname or "", url.port or default_port, path)
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         raise reject(process, arguments) from None
 
 

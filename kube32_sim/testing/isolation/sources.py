@@ -157,7 +157,7 @@ class Source:
         try:
             with warnings.catch_warnings(action="ignore"):  # The import will repeat them.
                 tree = ast.parse(self._content)
-        except (SyntaxError, ValueError, RecursionError, MemoryError):
+        except SyntaxError, ValueError, RecursionError, MemoryError:
             # A typo in the only test file must not expose the user's cluster to a conftest.py, so any word counts.
             words = re.findall(r"\w+", re.sub("#.*", "", self.text).replace(_PACKAGE, FIXTURE))
             tree = ast.parse(f"usefixtures{tuple(set(words))}")

@@ -105,7 +105,7 @@ class Environment:
             try:
                 async with session.get(health_url, ssl=False) as response:
                     return response.status == 200
-            except (aiohttp.ClientError, ssl.SSLError):
+            except aiohttp.ClientError, ssl.SSLError:
                 return False
 
         try:

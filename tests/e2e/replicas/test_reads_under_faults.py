@@ -40,7 +40,7 @@ class Clients:
         try:
             with closing(Http(self._replicas[replica].url)) as client:
                 return client.request(method, path, body)
-        except (OSError, HTTPException):
+        except OSError, HTTPException:
             return 0, None
 
     def run(self, source: int, target: int) -> None:

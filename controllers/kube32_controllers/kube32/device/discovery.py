@@ -44,7 +44,7 @@ def iter_detected_chips(node: JsonObject) -> Iterator[DetectedChip]:
     """
     try:
         entries = list(orjson.loads(get_annotations(node)[I2C_DEVICES]))
-    except (KeyError, TypeError, ValueError):
+    except KeyError, TypeError, ValueError:
         entries = list(_parse_i2c_labels(node["metadata"].get("labels", {})))
     for entry in entries:
         with suppress(KeyError, TypeError, ValueError):

@@ -93,7 +93,7 @@ def _create_ssl_context(bundle: str) -> ssl.SSLContext:
         return context
     try:
         trust_certificates(context, base64.b64decode(bundle))
-    except (InputError, ssl.SSLError, ValueError):
+    except InputError, ssl.SSLError, ValueError:
         reason = "unable to load root certificates: unable to parse bytes as PEM block"
         raise WebhookUnreachableError(f"could not get REST client: {reason}") from None
     return context

@@ -42,7 +42,7 @@ def read_options(source: JsonObject) -> JsonObject:
     annotations = get_nested(source, "metadata.annotations") or {}
     try:
         published = dict(json.loads(annotations.get(PREVIEW_OPTIONS_ANNOTATION, "{}")))
-    except (AttributeError, TypeError, ValueError):
+    except AttributeError, TypeError, ValueError:
         raise CommandError(f"the annotation {PREVIEW_OPTIONS_ANNOTATION} is not a JSON object; remove it") from None
     if published.get("firmware", BASELINE.name) not in tuple(FIRMWARES):
         raise CommandError(f"the cluster has the unknown firmware {published['firmware']!r}; upgrade kube32-sim")

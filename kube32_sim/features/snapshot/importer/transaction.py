@@ -414,7 +414,7 @@ class ImportTransaction:
                 return True
         try:
             await write()
-        except (KeyExistsError, KeyNotFoundError, TransactionConflictError):
+        except KeyExistsError, KeyNotFoundError, TransactionConflictError:
             return False
         return True
 

@@ -61,7 +61,7 @@ class ContainerShell:
         while record.shell_inputs is None:
             try:
                 inputs = await self._request_inputs(is_starting=is_starting)
-            except (errors.ApiError, UnreachableError):
+            except errors.ApiError, UnreachableError:
                 await self._owner.clock.sleep(API_RETRY_SECONDS)
             else:
                 # Another command may have stored its inputs while this one waited for the API. Keep those, so that all
@@ -216,7 +216,7 @@ class ContainerShell:
         held = self._owner.record.list_held_versions(self._owner.clock.now())
         try:
             projection = await read_projection(self._data, pod, find_volume(pod, lazy.name), held)
-        except (errors.ApiError, UnreachableError):
+        except errors.ApiError, UnreachableError:
             # As on a real node, a volume keeps its files during an outage. Only one that has none yet must wait.
             if lazy.digest is None:
                 return False

@@ -89,7 +89,7 @@ def _may_share_pool(node: JsonObject) -> bool:
     """
     try:
         return bool(orjson.loads(get_annotations(node)[BOARD_DEFINITION])["psram"] == "shared")
-    except (KeyError, TypeError, ValueError):
+    except KeyError, TypeError, ValueError:
         return bool(get_node_type_name(node))
 
 

@@ -63,7 +63,7 @@ class ReconnectingClient:
             while response.status == 100:
                 response = await self._wire.read_head()
             await self._finish(request, response)
-        except (ConnectionError, asyncio.IncompleteReadError):
+        except ConnectionError, asyncio.IncompleteReadError:
             await self.close()
             return None
         return response

@@ -301,7 +301,7 @@ async def test_malformed_input_causes_no_server_error(
             async with asyncio.timeout(2):
                 response = await other.read_head()
             assert response.status < 500
-        except (TimeoutError, asyncio.IncompleteReadError, ConnectionError):
+        except TimeoutError, asyncio.IncompleteReadError, ConnectionError:
             pass  # the server is waiting for more input or closed the connection
     assert (await wire("GET", "/healthz")).body == b"ok"
     assert not [record for record in caplog.records if record.levelname == "ERROR"]

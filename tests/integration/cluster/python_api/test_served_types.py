@@ -45,7 +45,7 @@ def test_methods_raise_only_documented_errors(kube32_factory: Callable[..., Kube
             except ApiError as error:
                 if error.code == 500:
                     unexpected.append(f"{call.func.__name__}{call.args}: {error!r}")
-            except (ValueError, TimeoutError):
+            except ValueError, TimeoutError:
                 pass
             except Exception as error:
                 if "does not exist" not in str(error):  # from assert_object

@@ -182,7 +182,7 @@ class SuggestionTrials:
                 manifests = await make_changes(
                     cluster, changes, self._pod, self._workload, self._manifests, order=arrival.order, last=arrival.last
                 )
-        except (ApiError, InapplicableChangeError):
+        except ApiError, InapplicableChangeError:
             cluster.scheduler.hold_back(cluster.has_given_up_preempting)  # The end of a trial does not release pods.
             return None
         # A controller that could not create pods before the changes reports that again, through no fault of theirs.

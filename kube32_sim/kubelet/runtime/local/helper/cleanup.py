@@ -59,7 +59,7 @@ def try_to_kill(pid: int) -> bool:
     """Send SIGKILL. Return False if the process is gone or has changed its user, as `sudo` does."""
     try:
         os.kill(pid, signal.SIGKILL)
-    except (PermissionError, ProcessLookupError):
+    except PermissionError, ProcessLookupError:
         return False
     return True
 
