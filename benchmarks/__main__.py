@@ -1,7 +1,5 @@
 """Run the benchmarks in sequence and print a table of the results."""
 
-from __future__ import annotations
-
 import argparse
 import resource
 import sys

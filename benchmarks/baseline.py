@@ -8,8 +8,6 @@
 Run it with `python -m benchmarks.baseline`. It prints its address.
 """
 
-from __future__ import annotations
-
 import asyncio
 from functools import lru_cache
 

@@ -1,7 +1,5 @@
 """Benchmark the server load from 1,000 idle boards that renew leases every 5 s and report status every 10 s."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 

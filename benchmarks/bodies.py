@@ -1,7 +1,5 @@
 """Build the request bodies for the benchmarks."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from typing import Any

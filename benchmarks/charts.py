@@ -1,7 +1,5 @@
 """Draw benchmark results as SVG charts for the documentation."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Benchmark the virtual clock with idle months and a node failure, and the default clock against the real one."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Awaitable, Callable

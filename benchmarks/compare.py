@@ -1,7 +1,5 @@
 """Run benchmarks in this checkout and in another, and report which became slower."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import statistics

@@ -1,7 +1,5 @@
 """Benchmark CRD registration and the validation of custom resources."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 

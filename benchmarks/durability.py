@@ -4,8 +4,6 @@ The two servers are loaded alternately under the same conditions, and their best
 all threads and the kernel.
 """
 
-from __future__ import annotations
-
 import tempfile
 import time
 from collections.abc import Awaitable, Callable, Iterator, Sequence

@@ -3,8 +3,6 @@
 etcd shares this machine and uses most of the CPU, so writes are reported relative to plain aetcd puts.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import tempfile

@@ -1,7 +1,5 @@
 """Benchmark the per-test overhead of the `kube32` fixture."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import statistics

@@ -1,7 +1,5 @@
 """Benchmark startup time and memory use."""
 
-from __future__ import annotations
-
 import statistics
 import time
 

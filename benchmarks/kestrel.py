@@ -3,8 +3,6 @@
 CLI commands and the import are measured as wall time of a subprocess. Everything else is measured as CPU time.
 """
 
-from __future__ import annotations
-
 import json
 import random
 import subprocess

@@ -4,8 +4,6 @@ All three servers use TLS and token authentication, run no controllers and recei
 so that a change in the machine's speed affects all of them.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import platform

@@ -1,7 +1,5 @@
 """Compare the `kubernetes` profile with a real control plane on creating and scheduling 2,000 pods on 1,000 nodes."""
 
-from __future__ import annotations
-
 import asyncio
 import tempfile
 import time

@@ -9,8 +9,6 @@ A second, smaller fleet runs beside a client that creates ConfigMaps as fast as 
 A node has failed if it is not Ready at the end of a period, or has ever stopped being Ready, however briefly.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import json

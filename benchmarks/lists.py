@@ -1,7 +1,5 @@
 """Benchmark full, paginated, filtered and Table lists of 5,000 pods."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from benchmarks.bodies import PODS, TABLE, build_pod, encode_create_request, generate_node_requests

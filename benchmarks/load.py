@@ -3,8 +3,6 @@
 It shares the CPU with the server, so it sends prepared bytes and parses only enough to find the end of each response.
 """
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import re

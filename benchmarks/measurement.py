@@ -1,7 +1,5 @@
 """Measure the best of several short runs, and compare it with a minimal baseline server."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import asynccontextmanager

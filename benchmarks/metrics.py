@@ -1,7 +1,5 @@
 """Benchmark `/metrics` after requests for many different resources."""
 
-from __future__ import annotations
-
 from benchmarks.bodies import CONFIG_MAPS, NODES, PODS, build_pod, encode_create_request
 from benchmarks.load import drive, encode_request, send_request
 from benchmarks.measurement import Bench, Measurement

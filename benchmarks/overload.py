@@ -4,8 +4,6 @@ The baseline has 10 writers that create ConfigMaps as fast as they can. The over
 that never finish their headers. Both have 1,000 idle watchers.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 import time

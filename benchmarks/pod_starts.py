@@ -1,7 +1,5 @@
 """Benchmark starting a Deployment's pods on in-process kubelets, in both profiles."""
 
-from __future__ import annotations
-
 import json
 
 from benchmarks.bodies import encode_create_request

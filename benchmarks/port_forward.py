@@ -1,7 +1,5 @@
 """Compare a forwarded port with a direct connection to the same local program."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import statistics

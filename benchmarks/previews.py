@@ -1,7 +1,5 @@
 """Benchmark the preview API for a small change to a large cluster, and for a large change to a small one."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import orjson

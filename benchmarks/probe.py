@@ -3,8 +3,6 @@
 `python -m benchmarks.probe PORT SECONDS PATH` prints p50 and p99 in seconds, and the number of requests.
 """
 
-from __future__ import annotations
-
 import sys
 import time
 

@@ -3,8 +3,6 @@
 CPU time is the user and system time of all threads, from the process's CPU clock. Memory comes from /proc.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

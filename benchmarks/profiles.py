@@ -1,7 +1,5 @@
 """Compare the startup time, idle memory and pytest fixture of the `kubernetes` profile with those of `kube32`."""
 
-from __future__ import annotations
-
 import statistics
 import time
 from collections.abc import Awaitable, Callable

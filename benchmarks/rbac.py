@@ -1,7 +1,5 @@
 """Benchmark in-process RBAC decisions with the bindings of a large cluster."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Benchmark advances of a ticking clock that a program follows with the official client."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 import time

@@ -3,8 +3,6 @@
 The clusters run in this process, as they do in a test.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import time

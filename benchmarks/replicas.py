@@ -3,8 +3,6 @@
 All processes share this machine's cores, so CPU time is more meaningful than throughput.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

@@ -1,7 +1,5 @@
 """Benchmark the single-object requests that the comparison in `kube_apiserver.py` does not cover."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import orjson

@@ -1,7 +1,5 @@
 """Measure the CPU time, memory and responsiveness of a server while it starts many pods on many Linux nodes."""
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import shlex

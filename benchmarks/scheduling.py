@@ -1,7 +1,5 @@
 """Benchmark scheduling 1,000 pods on up to 5,000 nodes, and rolling out a 200-replica Deployment."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Awaitable, Callable

@@ -1,7 +1,5 @@
 """Benchmark containers that run scripts in the simulated shell."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

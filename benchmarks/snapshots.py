@@ -1,7 +1,5 @@
 """Benchmark the `snapshot load` and `snapshot save` commands with 100,000 objects."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sys

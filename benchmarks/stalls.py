@@ -1,7 +1,5 @@
 """Measure how long expensive requests make another client wait."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Iterable, Iterator

@@ -4,8 +4,6 @@ The template has 50 large CRDs and five Deployments. To measure your own, set $T
 of a directory of manifests.
 """
 
-from __future__ import annotations
-
 from statistics import median
 
 from benchmarks.fixtures import run_tests

@@ -4,8 +4,6 @@ Requires chromium and chromedriver on PATH (`apt-get install chromium chromium-d
 CPU time includes rendering.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

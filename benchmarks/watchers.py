@@ -1,7 +1,5 @@
 """Open watch streams and count their events by a marker byte, without parsing them."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from ssl import SSLContext

@@ -1,7 +1,5 @@
 """Benchmark event delivery to 500 watchers, with and without a per-node field selector."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from dataclasses import dataclass

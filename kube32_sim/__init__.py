@@ -4,8 +4,6 @@ Start a cluster with `with kube32_sim.Cluster() as cluster`. This package also e
 The types of the handles are in `kube32_sim.testing`.
 """
 
-from __future__ import annotations
-
 import sys
 from typing import TYPE_CHECKING, Any
 

@@ -4,8 +4,6 @@ The tests install their programs with this module, and `run.py kubectl` runs it 
 it outside of .run-venv, so the libraries are imported only when they are used.
 """
 
-from __future__ import annotations
-
 import sys
 from dataclasses import dataclass
 from pathlib import Path

@@ -5,8 +5,6 @@ that this package lacks, copy Kubernetes' api/openapi-spec/swagger.json to tools
 attribution.
 """
 
-from __future__ import annotations
-
 import argparse
 import gzip
 import json

@@ -4,8 +4,6 @@ Kubernetes generates those files too, with one declaration on each line and no n
 needs no protoc. Any other syntax is an error.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import re

@@ -5,8 +5,6 @@ it would otherwise wait for PyPI until it times out. run.py imports this module 
 only the standard library.
 """
 
-from __future__ import annotations
-
 import ast
 import math
 import os

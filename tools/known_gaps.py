@@ -1,7 +1,5 @@
 """Keep the answers on which the simulator differs from a new recording in tests/conformance/known_gaps.json."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Replace the values that differ between runs with the placeholders that `tests/conformance/shapes.py` matches."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any

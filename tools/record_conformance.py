@@ -5,8 +5,6 @@ each case on the simulator, prints the steps that differ, and adds them to tests
 write their reason.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

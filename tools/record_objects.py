@@ -20,8 +20,6 @@ When they were chosen, about 130 that kube-apiserver answered differently from t
 therefore detects regressions, but does not measure how often the two servers agree.
 """
 
-from __future__ import annotations
-
 import argparse
 import lzma
 import re

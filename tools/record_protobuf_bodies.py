@@ -3,8 +3,6 @@
 kubectl talks to a temporary simulator. The tool leaves each entry's `object`, the expected JSON form, unchanged.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import re

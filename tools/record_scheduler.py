@@ -3,8 +3,6 @@
 The tool starts its own control plane on loopback, and a new kube-scheduler for each case.
 """
 
-from __future__ import annotations
-
 import argparse
 import gzip
 import sys

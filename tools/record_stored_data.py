@@ -4,8 +4,6 @@ Run this file with a released version on the path, as `docs/contributing/mainten
 version's `kube32_sim` and `tests`, and puts the version into the names of the files.
 """
 
-from __future__ import annotations
-
 import gzip
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Print each feature's CPU time at a usual size and at ten times that size, and their ratio."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import subprocess

@@ -1,7 +1,5 @@
 """The API server, its stores and the Python API's helpers."""
 
-from __future__ import annotations
-
 import tempfile
 from contextlib import ExitStack, closing
 from http.client import HTTPConnection, HTTPResponse

@@ -1,7 +1,5 @@
 """Declare the cases of the growth benchmark, and time their work."""
 
-from __future__ import annotations
-
 import gc
 import hashlib
 import time

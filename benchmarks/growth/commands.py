@@ -1,7 +1,5 @@
 """The commands that read a cluster or files."""
 
-from __future__ import annotations
-
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager

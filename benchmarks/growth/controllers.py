@@ -1,7 +1,5 @@
 """Controllers other than those of a single workload."""
 
-from __future__ import annotations
-
 from benchmarks.growth.api import PODS
 from benchmarks.growth.case import Profile, Run, case, case_in_each_profile, check, send
 from benchmarks.growth.objects import (

@@ -1,7 +1,5 @@
 """Nodes: their failures, maintenance and firmware."""
 
-from __future__ import annotations
-
 import hashlib
 from contextlib import closing
 from http.client import HTTPConnection

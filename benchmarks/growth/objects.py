@@ -1,7 +1,5 @@
 """Build the objects that the cases create."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.types import JsonObject
 
 LABELS = {"app": "app"}

@@ -1,7 +1,5 @@
 """Kestrel and previews."""
 
-from __future__ import annotations
-
 import tempfile
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The Python API's waits and its log of requests."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from benchmarks.growth.case import Run, case, check, send

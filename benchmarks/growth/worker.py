@@ -1,7 +1,5 @@
 """Run one case at one size, and print its result as JSON: `python -m benchmarks.growth.worker NAME SIZE`."""
 
-from __future__ import annotations
-
 import json
 import sys
 from statistics import median

@@ -1,7 +1,5 @@
 """Workloads, from their creation to their end."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from benchmarks.growth.case import PROFILES, Profile, Run, case, check, send

@@ -3,8 +3,6 @@
 `--authorization-mode` selects the chain of authorizers. The RBAC authorizer is in `apis/rbac`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple, Protocol
 

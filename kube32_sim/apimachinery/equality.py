@@ -1,7 +1,5 @@
 """Compare JSON values as Go does. Python's `==` takes `true` for 1, and `false` for 0."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import orjson

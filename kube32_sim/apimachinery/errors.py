@@ -4,8 +4,6 @@ Raise `ApiError` through the constructors in this module, which choose the HTTP 
 to a response. Messages follow apimachinery's `pkg/api/errors` and `pkg/util/validation/field`.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import json
 from collections.abc import Callable, Iterable, Iterator, Sequence

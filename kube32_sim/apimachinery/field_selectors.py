@@ -3,8 +3,6 @@
 The grammar and error messages follow apimachinery's `pkg/fields`. `ResourceType.fields` lists the selectable fields.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Mapping
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Normalize RFC 3339 timestamps as metav1.Time and metav1.MicroTime do."""
 
-from __future__ import annotations
-
 import re
 
 from kube32_sim.apimachinery.mock_defenses.unmocked import UTC, datetime, timedelta

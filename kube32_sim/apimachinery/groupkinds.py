@@ -1,7 +1,5 @@
 """Build upstream's error messages for a body whose apiVersion or kind does not match the request path."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery import schema
 from kube32_sim.apimachinery.errors import ApiError, bad_request
 

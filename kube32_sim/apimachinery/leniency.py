@@ -4,8 +4,6 @@ These relaxed rules apply only to resource types that set `ResourceType.lenient`
 a board's kubelet is in `apiserver/endpoints/board_requests.py`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from contextvars import ContextVar

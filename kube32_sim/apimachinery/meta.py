@@ -1,7 +1,5 @@
 """Accessors for object metadata, storage keys and selectable fields."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

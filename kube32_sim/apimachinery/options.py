@@ -4,8 +4,6 @@ Messages follow apimachinery's `pkg/apis/meta/v1/validation` and `pkg/apis/meta/
 strconv for malformed numbers.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass

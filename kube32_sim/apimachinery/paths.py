@@ -4,8 +4,6 @@
 type, so custom resources need not register routes.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

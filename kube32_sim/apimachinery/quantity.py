@@ -4,8 +4,6 @@ Values are integers in billionths (`nanos`), and finer precision is rounded away
 apimachinery's `pkg/api/resource`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass

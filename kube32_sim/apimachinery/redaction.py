@@ -4,8 +4,6 @@ Upstream's errors can quote a request body, a patch or the patched object. For a
 data, and kubectl's output often ends up in CI logs.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

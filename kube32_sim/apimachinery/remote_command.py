@@ -1,7 +1,5 @@
 """The interface through which the API server serves `exec`, `attach` and `portforward` for simulated pods."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Protocol

@@ -4,8 +4,6 @@ Routing, discovery, OpenAPI, printer columns, validation and storage all derive 
 defined in `apis/builtin.py`, and CRDs add types at runtime.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from copy import copy

@@ -4,8 +4,6 @@ The Kubernetes definitions are read on first use from a data file that `tools/` 
 Keys are definition names, such as `io.k8s.api.core.v1.Pod`.
 """
 
-from __future__ import annotations
-
 import gzip
 from collections.abc import Callable, Mapping
 from functools import cache

@@ -1,7 +1,5 @@
 """Find the selectors that match an object's labels, without trying all others."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 from itertools import count
 from typing import Generic, TypeVar

@@ -3,8 +3,6 @@
 The grammar and error messages follow apimachinery's `pkg/labels`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import lru_cache

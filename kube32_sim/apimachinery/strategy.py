@@ -9,8 +9,6 @@ A strategy may modify the new object in place, but never the old one. It perform
 through `WriteContext.cluster`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Protocol, TypeVar

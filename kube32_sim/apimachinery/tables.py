@@ -4,8 +4,6 @@ Computing a row is expensive and its ages change every second, so callers cache 
 encoded row with placeholders for ages. The columns of each kind are defined in `apis/printers/`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
 from functools import cache, cached_property, lru_cache

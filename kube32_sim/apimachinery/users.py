@@ -1,7 +1,5 @@
 """User identities, as produced by authentication and used by authorization and admission."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """Log the warnings that clients provoke, without letting a client flood the log or control the terminal."""
 
-from __future__ import annotations
-
 import logging
 import re
 from collections import deque

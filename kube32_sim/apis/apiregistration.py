@@ -1,7 +1,5 @@
 """Validation and write strategy for APIService (apiregistration.k8s.io)."""
 
-from __future__ import annotations
-
 import base64
 
 from kube32_sim.apimachinery.errors import FieldError, format_go_value, invalid_value, not_supported, required

@@ -1,7 +1,5 @@
 """Validate SubjectAccessReview and its variants, following upstream's `pkg/apis/authorization/validation`."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.errors import FieldError, invalid_value, required
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.validation import validate_requirement

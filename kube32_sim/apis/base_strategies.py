@@ -1,7 +1,5 @@
 """Base classes for the write strategies of built-in kinds that have a spec."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 

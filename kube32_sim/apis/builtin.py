@@ -3,8 +3,6 @@
 Groups are listed in kube-apiserver's discovery order. docs/contributing/recipes.md explains how to add a type.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from functools import cache
 

@@ -1,7 +1,5 @@
 """Validation and write strategy for CertificateSigningRequest (certificates.k8s.io)."""
 
-from __future__ import annotations
-
 import base64
 import re
 from typing import TYPE_CHECKING, Any

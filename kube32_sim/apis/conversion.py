@@ -7,8 +7,6 @@ Custom resources stay in the requested version until they have been validated, s
 unchanged. So does `from_storage_version` if their CRD has a conversion webhook.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from contextvars import ContextVar
 from typing import Any, TypeVar

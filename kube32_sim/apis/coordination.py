@@ -1,7 +1,5 @@
 """Write strategy for Lease (coordination.k8s.io)."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.errors import FieldError, forbidden_field, invalid_value, not_supported
 from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject

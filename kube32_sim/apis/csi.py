@@ -1,7 +1,5 @@
 """Identify CSI volumes and drivers, including those that replace in-tree volume plugins."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from typing import NamedTuple
 

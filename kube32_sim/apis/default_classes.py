@@ -1,7 +1,5 @@
 """Read the annotations that name an object's class or mark a class as the default."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from kube32_sim.apimachinery.types import JsonObject

@@ -1,7 +1,5 @@
 """Validation and write strategies for FlowSchema and PriorityLevelConfiguration."""
 
-from __future__ import annotations
-
 import math
 
 from kube32_sim.apimachinery.errors import (

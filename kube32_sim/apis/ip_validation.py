@@ -3,8 +3,6 @@
 Legacy fields accept any unambiguous notation. Newer fields require the canonical form.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import re
 from collections.abc import Iterable

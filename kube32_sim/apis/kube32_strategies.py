@@ -1,7 +1,5 @@
 """Write strategies that kube32's scheduler and workload controllers need in place of upstream's."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.errors import FieldError
 from kube32_sim.apimachinery.group_resources import DAEMONSETS, JOBS, NODES, PODS
 from kube32_sim.apimachinery.leniency import BOARD_DOMAINS

@@ -1,7 +1,5 @@
 """Validation and write strategies for the networking.k8s.io kinds."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from kube32_sim.apimachinery.errors import (

@@ -1,7 +1,5 @@
 """Validation and write strategy for PodDisruptionBudget."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.errors import FieldError, invalid_value
 from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject

@@ -1,7 +1,5 @@
 """Write strategy for PriorityClass (scheduling.k8s.io)."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.errors import FieldError, forbidden_field
 from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject

@@ -1,7 +1,5 @@
 """Validation and write strategies for the storage.k8s.io kinds."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from kube32_sim.apimachinery.errors import (

@@ -3,8 +3,6 @@
 Each module in `_MODULES` defines `STRATEGIES`, keyed by (group, kind). Other kinds use the generic strategy.
 """
 
-from __future__ import annotations
-
 from functools import cache
 from importlib import import_module
 

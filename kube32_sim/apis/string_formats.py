@@ -1,7 +1,5 @@
 """Check the string formats of CRD schemas as upstream does with kube-openapi's `strfmt` and govalidator."""
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections.abc import Callable

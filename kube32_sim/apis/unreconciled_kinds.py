@@ -4,8 +4,6 @@ Without a warning, these objects would appear to work. With `--controllers none`
 so the warnings are disabled.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 
 from kube32_sim.apimachinery.group_resources import (

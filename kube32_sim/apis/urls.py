@@ -1,7 +1,5 @@
 """Parse URLs like Go's `net/url`, for the `uri` format of CRDs and for CEL."""
 
-from __future__ import annotations
-
 import re
 from typing import NamedTuple
 from urllib.parse import quote, unquote

@@ -1,7 +1,5 @@
 """Validation helpers for numbers, percentages, label selectors and immutable fields, with upstream's messages."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any

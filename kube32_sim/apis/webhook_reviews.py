@@ -4,8 +4,6 @@ Kubernetes publishes none, because it does not serve these kinds. They follow `a
 and `pkg/apis/apiextensions/v1/types.go` of apiextensions-apiserver.
 """
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.types import JsonObject
 
 _PREFIX = "io.k8s.webhook"

@@ -1,7 +1,5 @@
 """Derive authorization attributes from HTTP requests, and reject unauthorized requests."""
 
-from __future__ import annotations
-
 from aiohttp import hdrs, web
 
 from kube32_sim.apimachinery import errors

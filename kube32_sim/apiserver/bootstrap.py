@@ -4,8 +4,6 @@ After a restart, only missing objects are created and the server's address is up
 blocks a write, the error is logged and startup continues.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import logging
 from collections.abc import Iterator, Sequence

@@ -3,8 +3,6 @@
 Input is decoded like a request body. Errors and watch termination behave as they do over HTTP.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
 from contextlib import asynccontextmanager, nullcontext

@@ -4,8 +4,6 @@ A `QueueHandler` would cover only log records. Python's warnings, tracebacks and
 still block.
 """
 
-from __future__ import annotations
-
 import atexit
 import io
 import logging

@@ -1,7 +1,5 @@
 """Format the startup banner of `kube32-sim serve`."""
 
-from __future__ import annotations
-
 import math
 import os
 from collections import Counter

@@ -3,8 +3,6 @@
 The exit code is 0 on success, 1 on a runtime error and 2 on a usage error.
 """
 
-from __future__ import annotations
-
 import atexit
 import gc
 import io

@@ -1,7 +1,5 @@
 """Set up the event loop, signal handlers, file limit and logging for long-running commands."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import signal

@@ -1,7 +1,5 @@
 """Show a progress bar on interactive terminals."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager

@@ -1,7 +1,5 @@
 """Run the cluster for `kube32-sim serve`."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import logging

@@ -8,8 +8,6 @@ of Kubernetes 1.36.
 May import `apis`, `storage`, `options` and the layer below them.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import AbstractAsyncContextManager

@@ -1,7 +1,5 @@
 """Run a kubeconfig's exec credential plugin and cache the credential until it expires."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import math

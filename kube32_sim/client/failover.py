@@ -5,8 +5,6 @@ fails over if a server is unreachable, is silent for a whole request timeout, or
 suggests that it has lost its connection to etcd.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager

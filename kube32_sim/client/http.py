@@ -6,8 +6,6 @@ Users often have a production cluster in their kubeconfig, so the client writes 
 excludes real kube32 boards, and kube32's own host simulator, which reports the same version as they do.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import io

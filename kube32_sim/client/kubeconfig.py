@@ -4,8 +4,6 @@ As in client-go, the files in `$KUBECONFIG` are merged, the first definition win
 against the file that contains them. Exec plugins are supported (see `exec_credentials`); auth-provider is not.
 """
 
-from __future__ import annotations
-
 import base64
 import logging
 import os

@@ -3,8 +3,6 @@
 Only apiVersion, kind and name are checked here.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Convert the models of the official Python client and of kubernetes_asyncio to JSON, without importing either."""
 
-from __future__ import annotations
-
 import dataclasses
 import math
 import re

@@ -3,8 +3,6 @@
 aiohttp's `trust_env` would not do: it knows no CIDR ranges, sends loopback traffic to the proxy, and reads `~/.netrc`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from contextlib import suppress

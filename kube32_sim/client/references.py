@@ -1,7 +1,5 @@
 """Parse kubectl-style references such as `deployment/web`, `pods` or `blinkies.example.com/hall`."""
 
-from __future__ import annotations
-
 from difflib import get_close_matches
 from typing import NamedTuple
 

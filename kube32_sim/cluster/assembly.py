@@ -1,7 +1,5 @@
 """Build the parts of a cluster and connect them to each other. `Engine` then starts them."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from kube32_sim.apimachinery.group_resources import CRDS

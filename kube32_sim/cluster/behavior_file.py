@@ -1,7 +1,5 @@
 """Create the ContainerBehaviors of `--container-behaviors`."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import orjson

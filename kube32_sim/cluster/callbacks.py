@@ -1,7 +1,5 @@
 """Define what the handlers and the `sim.kube32.io` resources may ask of the running cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Protocol, TypeVar

@@ -1,7 +1,5 @@
 """Run a cluster's controllers and simulated kubelets: for good, or for each term in which this replica leads."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from contextlib import AsyncExitStack
 from functools import partial

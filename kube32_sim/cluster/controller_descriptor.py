@@ -1,7 +1,5 @@
 """Describe a controller to the controller manager, and select controllers with `--controllers`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import Enum

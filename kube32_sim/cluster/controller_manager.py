@@ -1,7 +1,5 @@
 """Create and run the enabled controllers."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace

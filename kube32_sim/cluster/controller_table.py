@@ -4,8 +4,6 @@ A factory imports its controller when it is called, because a cluster runs only 
 needs most of those that have triggers.
 """
 
-from __future__ import annotations
-
 from kube32_controllers.common.event_ttl import EventTTLController
 from kube32_controllers.common.garbage_collector import GarbageCollector
 from kube32_controllers.common.namespace import NamespaceController

@@ -1,7 +1,5 @@
 """Derive the options of a copy of a cluster from those of its template."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any

@@ -4,8 +4,6 @@ The ServiceAccount signing key, the self-signed CA and the generated admin token
 they have issued stays valid after a restart.
 """
 
-from __future__ import annotations
-
 import secrets
 import ssl
 from itertools import count

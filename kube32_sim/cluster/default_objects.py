@@ -1,7 +1,5 @@
 """Create the objects that every cluster has, and complete what an earlier server left unfinished."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Start and stop the engine of a cluster: its store, API server, controllers and kubelets."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial

@@ -1,7 +1,5 @@
 """Manage the reference-counted background event loop that all clusters of the Python API share."""
 
-from __future__ import annotations
-
 import asyncio
 import atexit
 import os

@@ -1,7 +1,5 @@
 """Load the fault scenario of `--faults`."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.inputs.text import InputError, read_text
 from kube32_sim.apiserver.registry.registry import Registry

@@ -1,7 +1,5 @@
 """Apply the edits of `--nodes FILE` to the Nodes of an existing store."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import logging

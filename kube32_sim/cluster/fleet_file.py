@@ -1,7 +1,5 @@
 """Read and check the Nodes of `--nodes FILE`. Each gets the runs-as annotation, which will start its kubelet."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Mapping
 from pathlib import Path

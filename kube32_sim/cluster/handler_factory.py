@@ -1,7 +1,5 @@
 """Build the API server's handler chain: authentication, metrics, health checks and the features' middleware."""
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import Mapping
 from contextlib import suppress

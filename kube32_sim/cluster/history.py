@@ -1,7 +1,5 @@
 """Start the logs that tests assert on. `serve` needs none, so each begins when it is first asked for."""
 
-from __future__ import annotations
-
 import logging
 from typing import TYPE_CHECKING
 

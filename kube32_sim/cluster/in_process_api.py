@@ -1,7 +1,5 @@
 """Build the registry and its in-process users, which a cluster and a preview's copy both need."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Open or copy the state from which a cluster starts: its store, clock, ID generator and credentials."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Keep a starting server from taking over the kubeconfig of another one that is still running."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from kube32_sim.apimachinery.errors import ApiError

@@ -4,8 +4,6 @@ A process with a private store always runs them. Replicas that share a store ele
 replicas serve the API.
 """
 
-from __future__ import annotations
-
 import logging
 import socket
 from collections.abc import Awaitable, Callable

@@ -5,8 +5,6 @@ in `--nodes` asks for registers its own Node, and belongs to the name, as a real
 Node is deleted while it is off, or is replaced by an annotated one or by that of another client.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterable, Iterator
 from contextvars import Context, copy_context

@@ -1,7 +1,5 @@
 """Recover what earlier versions did not record in a store, or recorded wrongly."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from kube32_sim.apimachinery.leniency import LAST_APPLIED

@@ -1,7 +1,5 @@
 """Defer importing and starting a controller until the cluster contains an object that needs it."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from contextvars import Context, copy_context

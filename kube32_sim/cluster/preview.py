@@ -1,7 +1,5 @@
 """Assemble the temporary control plane of a preview from the components of an ordinary cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable
 from dataclasses import replace
 from functools import partial

@@ -4,8 +4,6 @@ The `cluster` package resolves the profile and passes the relevant settings to e
 no third profile, but `kube32` with Kestrel's scheduler.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cache, partial

@@ -1,7 +1,5 @@
 """Keep settings among a store's private entries. An entry cannot change, so each new record gets the next number."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Any

@@ -1,7 +1,5 @@
 """Build a cluster's registry, with the admission and hooks that its profile and options select."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Serve the `sim.kube32.io` resources that are not stored."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import cached_property
 from typing import TYPE_CHECKING

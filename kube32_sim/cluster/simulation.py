@@ -1,7 +1,5 @@
 """Group what a cluster has beyond a Kubernetes API: simulated containers, faults, and a view of its clients."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from kube32_sim.apimachinery.warning_log import WarningLog

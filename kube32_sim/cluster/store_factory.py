@@ -1,7 +1,5 @@
 """Open the storage backend selected by `--store`."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Mapping
 from dataclasses import replace

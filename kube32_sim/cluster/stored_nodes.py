@@ -4,8 +4,6 @@ The Nodes themselves are not enough, because those of a `kube32-sim kubelet` pro
 The Nodes of `--nodes FILE` describe themselves, so a restart does not need the file.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Collection, Mapping
 from dataclasses import replace

@@ -4,8 +4,6 @@ Like a Table for kubectl, the summary holds what the server derives from an obje
 those rules. Only the page of the same version reads it, so its fields may change freely.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from functools import cache
 

@@ -6,8 +6,6 @@ Kestrel scans nodes in plain Python until the time that vectorization would have
 NumPy. Tests check that both implementations give the same results.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:

@@ -5,8 +5,6 @@ equal selectors share a `SelectorEntry`. Both count their pods by zone and node.
 only once, when the later of the two is first indexed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from itertools import chain

@@ -1,7 +1,5 @@
 """Track pod bindings, keeping free resources and affinity counts consistent with them."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from kube32_sim.kestrel.affinity import AffinityIndex, PodAffinityInfo

@@ -5,8 +5,6 @@ which the sums free enough resources identifies the highest-priority pod that mu
 higher, for example if affinity requires more evictions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from itertools import accumulate
 

@@ -1,7 +1,5 @@
 """Hold the state of a Kestrel run, and apply the decisions of `selection` and `preemption` to it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@ Rows are sorted by node name, so `argmax` breaks ties like `score.build_rank_key
 must check `NodeColumns.supports` to rule out overflow.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """Filter and score nodes in plain Python, using kube-scheduler's messages. See `affinity` for inter-pod rules."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from kube32_sim.kestrel.models import Labels, Node, Request, Taint, Toleration

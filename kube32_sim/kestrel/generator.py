@@ -3,8 +3,6 @@
 The Kestrel contract fixes the random number generator, so workloads are reproducible on every platform.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass

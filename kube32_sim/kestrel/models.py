@@ -1,7 +1,5 @@
 """Define Kestrel's records for nodes, pods and resource requests."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import NamedTuple, Protocol

@@ -3,8 +3,6 @@
 The caches in `ranking`, `columns` and `candidates` remember a journal position and update only the nodes changed since.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Sequence
 

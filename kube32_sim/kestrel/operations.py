@@ -1,7 +1,5 @@
 """Run a list of Kestrel operations against a new, empty cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Any
 

@@ -4,8 +4,6 @@ A pod that fitted nowhere can fit later in only two ways: a node has gained room
 affinity or anti-affinity term has been bound or removed.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right, insort
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@
 schedule by other resources, as the simulator does for kube32's boards.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import cached_property

@@ -3,8 +3,6 @@
 The search is branch and bound: a node is evaluated exactly only if its lower bound beats the best cost so far.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from functools import cache
 from heapq import heappop, heappush

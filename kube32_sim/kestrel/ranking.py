@@ -1,7 +1,5 @@
 """Rank all nodes incrementally for a repeated request, re-evaluating only the nodes that changed."""
 
-from __future__ import annotations
-
 from collections import Counter
 from heapq import heapify, heappop, heappush
 

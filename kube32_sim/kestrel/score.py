@@ -1,7 +1,5 @@
 """Compute node scores and break ties. All arithmetic uses integers and rounds down."""
 
-from __future__ import annotations
-
 from typing import Any
 
 

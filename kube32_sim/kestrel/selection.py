@@ -5,8 +5,6 @@ requests (`ranking`), and vectorized evaluation otherwise (`columns`). NumPy is 
 cost about as much time as the import takes.
 """
 
-from __future__ import annotations
-
 import sys
 from collections import Counter
 from collections.abc import Iterable

@@ -4,8 +4,6 @@ Validation is strict: an unknown key, a missing required key or an out-of-range 
 Booleans and floats are not accepted as integers, and null is not the same as an absent key.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, TypeVar
 

@@ -3,8 +3,6 @@
 A `Platform` has no state and starts no timers. It keeps what it must remember in the kubelet's state.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple

@@ -4,8 +4,6 @@ Two tasks watch the Node and its pods, and a third renews the Lease. `_run` does
 whose steps `_run_round` lists. All API access goes through a `Client`, either in process or over HTTP.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Coroutine
 from functools import partial

@@ -4,8 +4,6 @@ A board has a chip whose pins and buses pods can claim. A Linux node has none. A
 memory and PSRAM are in bytes and always a multiple of 1 KiB.
 """
 
-from __future__ import annotations
-
 import re
 import tomllib
 from collections.abc import Collection, Mapping

@@ -1,7 +1,5 @@
 """Select the rules for a node. This is the only place where the kubelet asks whether a node is a board."""
 
-from __future__ import annotations
-
 from kube32_sim.kubelet.board.platform import BoardPlatform
 from kube32_sim.kubelet.interface import Platform
 from kube32_sim.kubelet.node_types import NodeType

@@ -1,7 +1,5 @@
 """Keep the state of a node's pods current between their syncs: after watch events, restarts and resets."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.meta import find_condition, get_annotations, get_namespace_and_name, get_revision
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import (

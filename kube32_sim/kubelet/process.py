@@ -1,7 +1,5 @@
 """Run groups of kubelets, either inside `serve` or over HTTP in a `kube32-sim kubelet` process."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

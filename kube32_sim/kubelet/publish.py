@@ -1,7 +1,5 @@
 """Write what has happened to a pod to the API server: its statuses, its Events and its final deletion."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_finished

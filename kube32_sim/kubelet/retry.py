@@ -1,7 +1,5 @@
 """Keep a kubelet's watches and API calls going while the API server is unavailable."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AbstractAsyncContextManager

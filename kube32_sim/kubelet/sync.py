@@ -1,7 +1,5 @@
 """Sync one pod: read its inputs, decide its next state, and publish the result."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@ Otherwise, the only explanation of a pod in ContainerCreating would expire after
 timer, because the retries themselves pause while nothing changes (`pods/admission_retry.py`).
 """
 
-from __future__ import annotations
-
 from math import floor, inf
 
 from kube32_sim.apimachinery.clock.timers import Callback, do_nothing

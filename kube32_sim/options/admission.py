@@ -1,7 +1,5 @@
 """Name kube-apiserver's admission plugins, and parse the options that enable and disable them."""
 
-from __future__ import annotations
-
 from difflib import get_close_matches
 
 from kube32_sim.options.errors import OptionError, format_choices, format_invalid_value

@@ -1,7 +1,5 @@
 """Declare an option as a dataclass field, from which its flag, settings, documentation and validation are derived."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import field, fields

@@ -1,7 +1,5 @@
 """Errors of commands and options, and the wording of their messages."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from kube32_sim.apimachinery.util.usage_errors import UsageValueError

@@ -1,7 +1,5 @@
 """The versions of kube32 that `--firmware` selects. `docs/reference/profiles.md#firmware` compares them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """The groups of options within `ServeOptions`: limits, leader election and TLS for etcd."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Node types and counts, and the kubelet settings that the options select."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Parse the options whose values have a syntax of their own. Invalid values raise OptionError."""
 
-from __future__ import annotations
-
 import ipaddress
 import os
 import re

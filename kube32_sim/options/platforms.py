@@ -1,7 +1,5 @@
 """Reject the features that the host's operating system cannot provide."""
 
-from __future__ import annotations
-
 import sys
 
 from kube32_sim.options import OptionError

@@ -1,7 +1,5 @@
 """Resolve the name of a profile into the system that is simulated and its scheduler."""
 
-from __future__ import annotations
-
 from typing import Literal, NamedTuple, TypeAlias, cast, get_args
 
 from kube32_sim.options.errors import CommandError

@@ -1,7 +1,5 @@
 """Declare the options of `kube32-sim serve` and `Cluster`. To add one, see docs/contributing/recipes.md."""
 
-from __future__ import annotations
-
 import ipaddress
 import math
 import os

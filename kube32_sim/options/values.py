@@ -1,7 +1,5 @@
 """The types of option values. Each converts and validates the values from every source in the same way."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """Look up a scheduling algorithm by name."""
 
-from __future__ import annotations
-
 import json
 import logging
 from collections.abc import Callable

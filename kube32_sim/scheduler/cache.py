@@ -5,8 +5,6 @@ resources as allocatable, so the cache adds back the usage of pods that the late
 counting them twice. A nominated pod counts as assigned to its node.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager

@@ -3,8 +3,6 @@
 Live scheduling, preview and capacity planning all get their decisions here. An algorithm never binds a pod.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections import Counter
 from collections.abc import Collection

@@ -3,8 +3,6 @@
 The filters and scores are in `kube32_sim.kestrel.filters`, and the policies in `kube32_sim.kestrel.policies`.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """The ways in which a command can end without an exit code."""
 
-from __future__ import annotations
-
 from kube32_sim.shell.redaction import redact
 from kube32_sim.shell.text import to_unicode
 

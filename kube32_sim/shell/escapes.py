@@ -1,7 +1,5 @@
 """Backslash escapes, as in `printf`, `echo -e` and `$'...'`."""
 
-from __future__ import annotations
-
 import string
 from typing import Literal
 

@@ -1,7 +1,5 @@
 """Match shell patterns such as `*.txt` in linear time. A backslash makes the next character literal."""
 
-from __future__ import annotations
-
 import string
 from collections.abc import Iterator
 from functools import lru_cache

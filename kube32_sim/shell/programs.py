@@ -1,7 +1,5 @@
 """The simulated programs, by name."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from kube32_sim.shell.language.invocation import run_shell

@@ -4,8 +4,6 @@ Searching a message for a value would miss its parts and encodings. Instead, onc
 messages repeat only text that is public anyway, such as that of its manifest.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable
 from contextvars import ContextVar

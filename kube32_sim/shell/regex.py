@@ -1,7 +1,5 @@
 """POSIX regular expressions for `grep`, `sed`, `expr` and `=~`, translated for RE2, which matches in linear time."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import lru_cache
 from typing import Any

@@ -1,7 +1,5 @@
 """Run one command in a container, with the processes that it starts."""
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Callable, Mapping, Sequence
 from math import inf

@@ -3,8 +3,6 @@
 Methods of `str` such as `split()`, `isdigit()` and `upper()` would apply Unicode's rules to bytes above 127.
 """
 
-from __future__ import annotations
-
 import string
 
 WHITESPACE = " \t\n\v\f\r"

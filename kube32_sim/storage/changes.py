@@ -1,7 +1,5 @@
 """Remember which objects of a type have changed lately, so that a reader can catch up without listing them all."""
 
-from __future__ import annotations
-
 from collections import deque
 from itertools import islice
 

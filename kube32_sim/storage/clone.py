@@ -3,8 +3,6 @@
 Objects and events are immutable and therefore shared.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from kube32_sim.apimachinery.clock.base import Clock

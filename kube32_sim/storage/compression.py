@@ -4,8 +4,6 @@ Starting a pod creates about five Events, which together are larger than the pod
 each other, so using a recent Event as the preset deflate dictionary shrinks the others to about a quarter.
 """
 
-from __future__ import annotations
-
 import zlib
 from typing import Any
 

@@ -5,8 +5,6 @@ stores the Lease and the term in one transaction. Writes inside `fence_writes` s
 Child tasks inherit both contexts. Single-process stores ignore them.
 """
 
-from __future__ import annotations
-
 from contextlib import AbstractContextManager
 from contextvars import ContextVar
 

@@ -8,8 +8,6 @@ Clusters that start in the same cycle share no revisions. For others, the chance
 the number of the new cluster's writes divided by `_CYCLE`.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 _REVISIONS_PER_SECOND = 100_000  # more than a cluster can write

@@ -1,7 +1,5 @@
 """Pause Python's cyclic garbage collector during bulk allocation."""
 
-from __future__ import annotations
-
 import gc
 import threading
 from collections.abc import Iterator

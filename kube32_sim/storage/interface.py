@@ -8,8 +8,6 @@ result to a client. An optimistic store is shared with other processes and retri
 `update` and `delete` may run more than once. Writes that depend on other objects must use `guard`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager
 from dataclasses import dataclass

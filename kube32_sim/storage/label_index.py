@@ -1,7 +1,5 @@
 """Find objects by the value of a label, at no cost to writes."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 
 from kube32_sim.storage.changes import ChangeLog

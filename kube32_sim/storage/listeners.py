@@ -1,7 +1,5 @@
 """Dispatch store events to listeners by resource type."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 from kube32_sim.apimachinery.types import GroupResource

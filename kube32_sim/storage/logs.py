@@ -4,8 +4,6 @@ Logs are held in memory. A copy of the cluster gets them, but they are lost when
 only a container's last two attempts are kept, and the oldest output is dropped when a log grows too large.
 """
 
-from __future__ import annotations
-
 import copy
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator

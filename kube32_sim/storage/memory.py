@@ -3,8 +3,6 @@
 The coroutines that write never suspend, so every read-modify-write is atomic.
 """
 
-from __future__ import annotations
-
 import asyncio
 from bisect import bisect_left, bisect_right
 from collections import deque

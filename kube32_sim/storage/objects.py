@@ -8,8 +8,6 @@ Changing the revision or extracting the metadata therefore needs only slicing. A
 than its bytes, so `DecodeCache` retains only the most recent ones.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Callable, Sequence
 from operator import itemgetter

@@ -1,7 +1,5 @@
 """Describe the routine writes that an advance leaves out, which must still use up the watch history."""
 
-from __future__ import annotations
-
 from math import floor
 from typing import NamedTuple
 

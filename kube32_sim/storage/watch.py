@@ -8,8 +8,6 @@ A new watcher buffers events while its caller sends the initial state, until `Wa
 take the snapshot without yielding, so that no event is lost or duplicated.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections import Counter, deque

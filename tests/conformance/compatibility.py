@@ -1,7 +1,5 @@
 """Generate the tables of docs/reference/differences.md from the resource table and the conformance results."""
 
-from __future__ import annotations
-
 import json
 import re
 import tomllib

@@ -1,7 +1,5 @@
 """Provide the cluster that the field cases run on."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -3,8 +3,6 @@
 A mismatch fails unless it is a known gap. A known gap that matches also fails, so the file alone determines the scores.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ A case is `{about, files, cleanup, steps}`. Each step is a command to `run` with
 `request`. Recordings use `<placeholders>` for variable values, and collapse runs of spaces to two.
 """
 
-from __future__ import annotations
-
 import difflib
 import http.client
 import json

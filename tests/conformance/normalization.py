@@ -1,7 +1,5 @@
 """Substitute a case's variables, and select the parts of a response to compare."""
 
-from __future__ import annotations
-
 import copy
 import fnmatch
 import re

@@ -13,8 +13,6 @@ with others. A step is a `request` with the response to `expect`, or a `watch` (
 - `until`: Repeat the request until the response has this `status` or `condition`.
 """
 
-from __future__ import annotations
-
 import http.client
 import json
 import re

@@ -3,8 +3,6 @@
 `test_compatibility.py` checks that each resource is in exactly one of these tables or in `UNRECONCILED_KINDS`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Set
 
 Key = tuple[str, str]  # (group, plural)

@@ -3,8 +3,6 @@
 A numbered placeholder must have the same value throughout a case.
 """
 
-from __future__ import annotations
-
 import fnmatch
 import json
 import re

@@ -3,8 +3,6 @@
 `test_compatibility.py` sends each one to a namespace with a running pod and a Service, both named `it`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any

@@ -4,8 +4,6 @@ With `to_end`, the server must close the watch, no sooner than `between[0]` seco
 to compare.
 """
 
-from __future__ import annotations
-
 import http.client
 import threading
 from collections.abc import Mapping

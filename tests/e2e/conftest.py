@@ -1,7 +1,5 @@
 """A shared server for the end-to-end tests. Tests that use it must confine themselves to their own `namespace`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Smoke tests for the benchmarks."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

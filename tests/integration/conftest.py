@@ -1,7 +1,5 @@
 """Fixtures for in-process clusters that the tests of several packages use."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 
 import pytest

@@ -1,7 +1,5 @@
 """Test that a mutating policy cannot keep a controller writing for ever."""
 
-from __future__ import annotations
-
 import io
 import logging
 import sys

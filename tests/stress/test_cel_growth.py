@@ -1,7 +1,5 @@
 """Test that a CEL expression whose types or values keep doubling is refused."""
 
-from __future__ import annotations
-
 import sys
 from typing import Any
 

@@ -3,8 +3,6 @@
 The expected history is derived only from the responses to the writes.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections.abc import Callable, Coroutine

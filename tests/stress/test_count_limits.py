@@ -1,7 +1,5 @@
 """Test that a huge count of nodes or pods is refused, with the name of its limit."""
 
-from __future__ import annotations
-
 import sys
 from typing import Any
 

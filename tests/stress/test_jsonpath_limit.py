@@ -1,7 +1,5 @@
 """Test that an expensive JSONPath is refused, with the name of its limit."""
 
-from __future__ import annotations
-
 import sys
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Seeded tests in which controllers, kubelets and clients race on the same objects."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import random

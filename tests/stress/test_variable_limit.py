@@ -1,7 +1,5 @@
 """Test that `$(VAR)` references cannot expand past their limit."""
 
-from __future__ import annotations
-
 import json
 import sys
 from pathlib import Path

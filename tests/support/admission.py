@@ -1,7 +1,5 @@
 """Run the built-in admission plugins without a registry."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig, build_chain, quota

@@ -1,7 +1,5 @@
 """Start an in-process API server, and set up the objects that many of its tests need."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject

@@ -1,7 +1,5 @@
 """Send requests exactly as kube32's kubelet does, and check that it could read the responses."""
 
-from __future__ import annotations
-
 import json
 import re
 from typing import Any

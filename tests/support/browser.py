@@ -1,7 +1,5 @@
 """Run headless Chromium with Selenium. The browser and chromedriver must be on PATH."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from typing import Any

@@ -1,7 +1,5 @@
 """Run code in a process with limited memory and CPU time, so that a missing limit cannot hang the machine."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -4,8 +4,6 @@ A test can need the library through a manifest that a server in another process 
 markers, the plugin puts a stand-in on every process's import path, which records each attempt to import the library.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Generator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Generate certificates that stand in for user-provided ones."""
 
-from __future__ import annotations
-
 import base64
 import datetime
 import time

@@ -1,7 +1,5 @@
 """Create, change and delete many kinds of objects, leaving only Events and the staged firmware behind."""
 
-from __future__ import annotations
-
 from contextlib import AsyncExitStack
 from typing import Any
 

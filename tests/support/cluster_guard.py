@@ -19,8 +19,6 @@ These are not covered:
 - A run that overrides `addopts`, which loads this plugin.
 """
 
-from __future__ import annotations
-
 import atexit
 import inspect
 import json

@@ -1,7 +1,5 @@
 """Run kube32-sim's commands in the test's process. tests/conftest.py imports the fixture."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from dataclasses import dataclass

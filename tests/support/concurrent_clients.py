@@ -1,7 +1,5 @@
 """Concurrent writers and watchers, each with its own connection to the server."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import random

@@ -5,8 +5,6 @@ during the test, so a shared server is charged to the last test that uses it. `-
 property `cpu_seconds`, and `--durations=N` also lists the N most expensive test functions.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from collections import Counter

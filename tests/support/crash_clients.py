@@ -3,8 +3,6 @@
 Each writer owns its objects. Acknowledged writes must be durable, and in-flight writes must be atomic.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 from contextlib import suppress

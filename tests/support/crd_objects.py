@@ -1,7 +1,5 @@
 """Build and validate variations of a valid CustomResourceDefinition."""
 
-from __future__ import annotations
-
 import copy
 from typing import Any
 

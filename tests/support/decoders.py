@@ -1,7 +1,5 @@
 """Fuzz targets for every decoder of untrusted input, with expected errors and seed inputs."""
 
-from __future__ import annotations
-
 import base64
 import json
 from collections.abc import Callable

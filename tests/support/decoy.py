@@ -1,7 +1,5 @@
 """Stand in for the user's real cluster, to show that nothing reaches it."""
 
-from __future__ import annotations
-
 import json
 import threading
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Run the examples in Markdown pages, and check or update the output that the pages show."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Run a real etcd on free loopback ports."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

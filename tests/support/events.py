@@ -1,7 +1,5 @@
 """Emit and capture events in tests of the event recorder."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery import errors
 from kube32_sim.client import EVENTS
 from kube32_sim.client.runtime.controller import Emit

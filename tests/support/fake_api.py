@@ -1,7 +1,5 @@
 """A scriptable API server for dashboard tests, which can return invalid objects and errors."""
 
-from __future__ import annotations
-
 import json
 import queue
 import threading

@@ -1,7 +1,5 @@
 """Build FaultScenario objects, and read the faults of nodes."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject

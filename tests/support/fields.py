@@ -1,7 +1,5 @@
 """Read the table that classifies each field by what a board does with it."""
 
-from __future__ import annotations
-
 from kube32_sim.features.strict.fields import Field, Table
 
 

@@ -1,7 +1,5 @@
 """List everything that reads a user's file, each with a clean sample."""
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import Callable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Run headless Firefox through WebDriver BiDi, which it speaks itself. Debian has no package of geckodriver."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import os

@@ -1,7 +1,5 @@
 """Generate malformed requests deterministically from a seed, mostly by mutating recorded ones."""
 
-from __future__ import annotations
-
 import base64
 import copy
 import json

@@ -4,8 +4,6 @@ Each decoder's corpus is kept in a subdirectory of its name. Options are passed 
 (`.run-venv/bin/uv pip install --python .run-venv -r requirements/fuzz.txt`).
 """
 
-from __future__ import annotations
-
 import multiprocessing
 import sys
 from pathlib import Path

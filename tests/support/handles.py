@@ -1,7 +1,5 @@
 """Reach behind a blocking handle, for tests that check or arrange what the public API does not show."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine
 from typing import Any, TypeVar
 

@@ -1,7 +1,5 @@
 """Run the real helm binary with an isolated home directory."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """A minimal synchronous JSON client for test setup and assertions."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import urllib.parse

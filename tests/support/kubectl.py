@@ -1,7 +1,5 @@
 """Run a pinned kubectl (see `programs`) with a separate home directory for each test."""
 
-from __future__ import annotations
-
 import json
 import os
 import queue

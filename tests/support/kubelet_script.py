@@ -1,7 +1,5 @@
 """A minimal kubelet script, which a test can drive, or run in a thread or as `python FILE PORT SECONDS renew|idle`."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

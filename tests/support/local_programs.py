@@ -1,7 +1,5 @@
 """Build pods that run as local programs, and inspect their processes."""
 
-from __future__ import annotations
-
 import base64
 import json
 import sys

@@ -3,8 +3,6 @@
 These timeouts ignore the cluster's virtual clock. Each test has its own event loop, so nothing needs to be restored.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Awaitable

@@ -1,7 +1,5 @@
 """Sample manifests for the kubectl tests."""
 
-from __future__ import annotations
-
 import json
 
 from kube32_sim.apimachinery.types import JsonObject

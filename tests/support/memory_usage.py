@@ -4,8 +4,6 @@ Two counts taken in the same cluster state must be equal, regardless of the chur
 excluded.
 """
 
-from __future__ import annotations
-
 import asyncio
 import ctypes
 import functools

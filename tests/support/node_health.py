@@ -1,7 +1,5 @@
 """Disturb the nodes of an in-process cluster, and read their heartbeats."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.clock.timestamps import parse_time
 from kube32_sim.apimachinery.meta import find_condition
 from kube32_sim.apimachinery.types import JsonObject

@@ -1,7 +1,5 @@
 """Builders of minimal Kubernetes objects. Wrap a result in `with_kind` to get a complete manifest."""
 
-from __future__ import annotations
-
 from types import ModuleType
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Run the example operators as subprocesses that authenticate as ServiceAccounts."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 import sys

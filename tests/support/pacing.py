@@ -1,7 +1,5 @@
 """Run small programs beside a cluster whose ticking clock moves only when it is advanced."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import threading

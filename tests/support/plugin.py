@@ -1,7 +1,5 @@
 """Run small test suites in a pytest subprocess that discovers the plugin through its entry point."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import tomllib

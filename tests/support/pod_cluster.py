@@ -1,7 +1,5 @@
 """A small cluster on a virtual clock, with shortcuts for tests of one pod's containers."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from itertools import groupby

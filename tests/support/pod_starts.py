@@ -1,7 +1,5 @@
 """Build pods for tests of the start checks, and start many of them in one cluster."""
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Mapping
 from typing import Any

@@ -1,7 +1,5 @@
 """Helpers that build pods and return their validation errors."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject

@@ -1,7 +1,5 @@
 """Build and evaluate admission policies, bindings and requests."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

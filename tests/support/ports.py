@@ -1,7 +1,5 @@
 """Ports for servers whose address must be known before they start. Other servers listen on port 0."""
 
-from __future__ import annotations
-
 import atexit
 import socket
 import sys

@@ -7,8 +7,6 @@ Without conda-forge, a recent kubectl on `PATH` is used instead, and the tests t
 `run.py test --all` and CI allow neither.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import re

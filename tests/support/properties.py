@@ -4,8 +4,6 @@ Examples are deterministic, and the regular suite runs a fifth of them (see test
 runs twenty times as many, chosen at random.
 """
 
-from __future__ import annotations
-
 import math
 import os
 from typing import Any

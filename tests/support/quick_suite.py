@@ -3,8 +3,6 @@
 Each xdist worker imports every module that is collected, so the other files are ignored instead of deselected.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Builders for RBAC objects, and a naive authorizer to compare the indexed one against."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes, Decision

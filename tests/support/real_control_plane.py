@@ -1,7 +1,5 @@
 """Run the real etcd, kube-apiserver, kube-scheduler and kube-controller-manager on loopback, without kubelets."""
 
-from __future__ import annotations
-
 import secrets
 import ssl
 import subprocess

@@ -1,7 +1,5 @@
 """Run several server processes on one etcd, and kill, pause or stop them individually."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import signal

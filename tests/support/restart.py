@@ -1,7 +1,5 @@
 """A cluster with persistent storage that tests can stop or crash and then restart."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 from types import TracebackType

@@ -3,8 +3,6 @@
 `python -m tests.support.scenario DRIVER SEED` prints the record, using the same event loop as `serve`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from collections.abc import Awaitable, Callable

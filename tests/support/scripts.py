@@ -1,7 +1,5 @@
 """Shortcuts for tests of containers that run in the simulated shell."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Run `kube32-sim serve` in a subprocess."""
 
-from __future__ import annotations
-
 import os
 import re
 import signal

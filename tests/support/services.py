@@ -1,7 +1,5 @@
 """Write Services and allocate their addresses and ports, without a server."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

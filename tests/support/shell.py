@@ -1,7 +1,5 @@
 """Run scripts in the simulated shell, in containers that resemble the stock images."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from math import inf
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Write the projects that a reader gets by copying the programs and tests of the README and the guides."""
 
-from __future__ import annotations
-
 import re
 import shutil
 

@@ -1,7 +1,5 @@
 """Save and load snapshots of in-process clusters over HTTP, as the CLI does."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Any

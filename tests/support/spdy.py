@@ -1,7 +1,5 @@
 """Write the SPDY frames that kubectl sends."""
 
-from __future__ import annotations
-
 import struct
 import zlib
 

@@ -1,7 +1,5 @@
 """A reference model of a store, and random operations to apply to both."""
 
-from __future__ import annotations
-
 import random
 from copy import deepcopy
 

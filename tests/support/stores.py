@@ -1,7 +1,5 @@
 """Capture the full state of a store for comparison with another store."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from itertools import pairwise
 from typing import Any

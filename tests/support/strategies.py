@@ -1,7 +1,5 @@
 """Run write strategies as the registry does, but without admission or storage."""
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Sequence
 from typing import Any

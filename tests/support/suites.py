@@ -1,7 +1,5 @@
 """Hooks that decide which tests run in the regular suite, and in what order. tests/conftest.py imports them."""
 
-from __future__ import annotations
-
 import os
 import zlib
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """Add to an object what the server adds for the dashboard."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.dashboard import summarize
 from kube32_sim.options import get_firmware

@@ -1,7 +1,5 @@
 """Parse the human-readable output of kubectl."""
 
-from __future__ import annotations
-
 import re
 
 

@@ -4,8 +4,6 @@ Tests do not sleep or assert that something was fast. To test a timeout, use the
 To test that an operation does not wait for a timeout, set the timeout to `NEVER`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Awaitable, Callable

@@ -1,7 +1,5 @@
 """Build WebAssembly modules that have only imports and exports."""
 
-from __future__ import annotations
-
 HEADER = b"\0asm\1\0\0\0"
 
 

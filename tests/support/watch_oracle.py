@@ -1,7 +1,5 @@
 """Derive the events that a watch must deliver from the responses to writes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 

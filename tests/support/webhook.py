@@ -1,7 +1,5 @@
 """An in-process HTTPS admission webhook server with its own CA."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import json

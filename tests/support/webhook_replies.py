@@ -1,7 +1,5 @@
 """Replies of webhooks, and what kube-apiserver 1.34 makes of each. A conformance test confirms the expectations."""
 
-from __future__ import annotations
-
 import base64
 import json
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """A raw HTTP client for malformed requests and slowly read streams."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import socket

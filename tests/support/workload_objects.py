@@ -1,7 +1,5 @@
 """Minimal API objects for controller tests."""
 
-from __future__ import annotations
-
 from itertools import count
 
 from kube32_controllers.common.util.pod_control import compute_template_hash

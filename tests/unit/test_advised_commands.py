@@ -1,7 +1,5 @@
 """Find a command in the product's text that does not come from `Commands`, and so would go to the current context."""
 
-from __future__ import annotations
-
 import ast
 import re
 from pathlib import Path

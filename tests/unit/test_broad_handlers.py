@@ -1,7 +1,5 @@
 """Test that no handler of every exception can hide a bug without a stated reason."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """The paced event loop clock, which keeps timeouts in tests independent of the machine's speed."""
 
-from __future__ import annotations
-
 import asyncio
 
 from tests.support.loop_time import STEP, pace_event_loop, skip_time

@@ -1,7 +1,5 @@
 """Check that the rules in docs/reference/rules.md and the `rule` test markers match."""
 
-from __future__ import annotations
-
 import re
 
 from tests.support.servers import CLONE

@@ -1,7 +1,5 @@
 """Tests that only allowlisted modules use real time or randomness, including uses that ruff cannot detect."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Iterator
 from pathlib import Path

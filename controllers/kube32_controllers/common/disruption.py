@@ -6,8 +6,6 @@ For each eviction, the API server decrements `disruptionsAllowed` and records th
 controller recounts.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import lru_cache

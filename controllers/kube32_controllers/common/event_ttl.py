@@ -1,7 +1,5 @@
 """Delete old Events, like kube-apiserver's `--event-ttl`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from functools import lru_cache
 from math import ceil

@@ -11,8 +11,6 @@ The collector handles every resource type, so it reads the store directly. Its k
 A cycle of owners that wait for each other is broken by clearing blockOwnerDeletion on one of them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from itertools import islice

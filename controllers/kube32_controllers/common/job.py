@@ -1,7 +1,5 @@
 """The parts that both Job controllers share: conditions, the tracking finalizer, and the cleanup of deleted Jobs."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial

@@ -5,8 +5,6 @@ Follows `pkg/controller/namespace/deletion` of Kubernetes 1.36.
 Condition types, reasons and messages match the Kubernetes namespace controller.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ The current period is stored in the Node's fault-period annotation. Kubelets in 
 API server therefore agree on it, and it survives a restart.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from kube32_sim.apimachinery.clock.timestamps import MAX_TIME

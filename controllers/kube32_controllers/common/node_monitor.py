@@ -4,8 +4,6 @@ Expiry counts from when the controller observed a renewal, because the node's cl
 checked once per lease duration, or not at all while its in-process kubelet renews the Lease routinely.
 """
 
-from __future__ import annotations
-
 from abc import abstractmethod
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass

@@ -6,8 +6,6 @@ These are pods whose node has been missing for 40 s, terminating pods without a 
 12,500. The keys are `node/NAME`, `pod/NAMESPACE/NAME` and `finished`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from heapq import nsmallest
 

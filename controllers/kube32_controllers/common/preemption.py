@@ -3,8 +3,6 @@
 Follows `pkg/scheduler/framework/preemption` of Kubernetes 1.36.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container, Iterator, Mapping
 
 from kube32_controllers.common.scheduler import (

@@ -5,8 +5,6 @@ Follows `pkg/controller/resourcequota` of Kubernetes 1.36.
 Quota admission may increase the usage in the status, but only this controller lowers it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from math import inf
 from typing import Any

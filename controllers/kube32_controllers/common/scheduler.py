@@ -3,8 +3,6 @@
 The schedulers are `kube32_controllers.kube32.scheduler` and `kube32_controllers.upstream.scheduler`.
 """
 
-from __future__ import annotations
-
 from abc import abstractmethod
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

@@ -3,8 +3,6 @@
 Follows `pkg/controller/serviceaccount` of Kubernetes 1.36.
 """
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Iterable
 

@@ -10,8 +10,6 @@ Follows `pkg/controller/volume/pvcprotection`, `pkg/controller/volume/pvprotecti
 The rules match Kubernetes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from kube32_controllers.common.util.ownership import is_controlled_by

@@ -3,8 +3,6 @@
 Simulated pods have no memory contents, so a save records only the time, the node and the image digest.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from kube32_controllers.common.util.status import build_status_patch

@@ -7,8 +7,6 @@ kube32 matches nodes by `nodeSelector` alone. Beside a scheduler that honors tai
 must honor them too, because a pod that stays Pending would use up `maxUnavailable` and stall every update.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from functools import partial
 

@@ -3,8 +3,6 @@
 A Deployment owns its pods directly. Every pod that is not terminating counts as a replica, even if it has failed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from kube32_controllers.common.util.pod_control import (

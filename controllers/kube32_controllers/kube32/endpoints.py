@@ -9,8 +9,6 @@ The results are stored like any other object, so lists, watches and resourceVers
 listed, and whether as ready, is decided in `kube32_sim.apis.discovery.endpoints`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Iterable, Iterator

@@ -4,8 +4,6 @@ When a pod's toleration of `node.kubernetes.io/unreachable:NoExecute` expires, t
 rather than deleted. No other taint causes evictions.
 """
 
-from __future__ import annotations
-
 from math import inf
 
 from kube32_controllers.common.node_monitor import COMPONENT

@@ -1,7 +1,5 @@
 """Update nodes to the staged firmware one at a time, starting with the workers and ending with the control plane."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Publish the control plane's address in the status of Ingresses, as kube32 does. No traffic is routed."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from kube32_sim.apimachinery.meta import get_nested

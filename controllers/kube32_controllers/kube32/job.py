@@ -3,8 +3,6 @@
 Only existing pods are counted, so deleting a finished pod lowers its Job's succeeded or failed count.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from functools import partial
 

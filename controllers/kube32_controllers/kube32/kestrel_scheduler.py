@@ -9,8 +9,6 @@ it takes time, so the scheduler keeps its order:
 4. The next pass tries the other pending pods, which have been held back since step 1.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 

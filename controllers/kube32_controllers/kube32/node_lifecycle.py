@@ -6,8 +6,6 @@ lease expires           Ready=Unknown, taint unreachable:NoSchedule, event NodeN
 lease is renewed        both taints removed, event NodeReady
 """
 
-from __future__ import annotations
-
 from math import inf
 
 from kube32_controllers.common.node_monitor import (

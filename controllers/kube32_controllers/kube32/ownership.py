@@ -1,7 +1,5 @@
 """Decide which of an object's owners manages it on kube32."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.meta import get_controller_of
 from kube32_sim.apimachinery.types import JsonObject
 

@@ -8,8 +8,6 @@ This module acts on the choice of a node. The choice itself is made by `kube32_s
 filters and scores.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

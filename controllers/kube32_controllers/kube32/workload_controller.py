@@ -1,7 +1,5 @@
 """Provide the base class, template hashes and status updates of kube32's workload controllers."""
 
-from __future__ import annotations
-
 from abc import abstractmethod
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial

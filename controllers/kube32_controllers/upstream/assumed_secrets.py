@@ -8,8 +8,6 @@ Simulated containers never run, so they cannot create the Secrets. The record is
 because Helm deletes a hook's Job and Role before it creates the pods that need the Secret.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from kube32_sim.apimachinery.meta import get_annotations

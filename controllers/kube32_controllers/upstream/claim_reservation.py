@@ -3,8 +3,6 @@
 Follows `pkg/scheduler/framework/plugins/dynamicresources` of Kubernetes 1.36.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from kube32_sim.apimachinery.types import JsonObject

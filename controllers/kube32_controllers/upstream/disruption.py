@@ -3,8 +3,6 @@
 Follows `pkg/controller/disruption` of Kubernetes 1.36.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from kube32_controllers.common.disruption import COMPONENT, DELETION_TIMEOUT, DisruptionController

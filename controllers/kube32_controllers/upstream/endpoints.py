@@ -4,8 +4,6 @@ Follows `pkg/controller/endpoint`, `pkg/controller/endpointslice`, `pkg/controll
 `staging/src/k8s.io/endpointslice` of Kubernetes 1.36.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cache

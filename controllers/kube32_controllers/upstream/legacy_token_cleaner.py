@@ -6,8 +6,6 @@ This applies only to token Secrets that their ServiceAccount lists in `secrets`,
 Secrets that it generated.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from contextlib import suppress
 

@@ -4,8 +4,6 @@ Follows `staging/src/k8s.io/cloud-provider/controllers/service` of Kubernetes 1.
 Events are simulated.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from ipaddress import IPv4Network
 

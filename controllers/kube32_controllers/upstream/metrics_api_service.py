@@ -4,8 +4,6 @@ Kubernetes has no such controller. There, `staging/src/k8s.io/kube-aggregator/pk
 condition after it has reached the Service.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339

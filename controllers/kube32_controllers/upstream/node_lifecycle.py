@@ -6,8 +6,6 @@ Missed heartbeats change a node's conditions, conditions cause taints, and NoExe
 is a separate controller, so it also reacts to conditions and taints that clients write.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from math import inf

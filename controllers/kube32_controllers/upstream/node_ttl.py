@@ -3,8 +3,6 @@
 Follows `pkg/controller/ttl` of Kubernetes 1.36.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 from kube32_sim.apimachinery.meta import get_annotations, get_name

@@ -3,8 +3,6 @@
 Follows `pkg/controller/nodelifecycle` and `pkg/controller/nodelifecycle/scheduler` of Kubernetes 1.36.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from math import inf
 

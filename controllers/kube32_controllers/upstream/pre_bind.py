@@ -6,8 +6,6 @@ A bound pod cannot move, so it is bound only after its volumes are. Until then, 
 pod is on its node. The messages are those of the VolumeBinding plugin.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

@@ -3,8 +3,6 @@
 Follows `pkg/controller/replicaset` and `pkg/controller/replication` of Kubernetes 1.36.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import replace

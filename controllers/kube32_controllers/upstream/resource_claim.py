@@ -5,8 +5,6 @@ Follows `pkg/controller/resourceclaim` of Kubernetes 1.36.
 Keys have the form `KIND/NAMESPACE/NAME`, where the kind is `pod` or `claim`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from kube32_controllers.common.util.ownership import build_controller_reference

@@ -3,8 +3,6 @@
 Follows `pkg/controller/certificates/rootcacertpublisher` of Kubernetes 1.36.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from kube32_sim.apimachinery.types import JsonObject

@@ -3,8 +3,6 @@
 Follows `pkg/scheduler/schedule_one.go` of Kubernetes 1.36.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace

@@ -3,8 +3,6 @@
 Follows `pkg/controller/servicecidrs` of Kubernetes 1.36.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, parse_time

@@ -4,8 +4,6 @@ Follows `staging/src/k8s.io/endpointslice/topologycache` and `staging/src/k8s.io
 of Kubernetes 1.36.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import replace

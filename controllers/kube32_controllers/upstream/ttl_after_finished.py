@@ -3,8 +3,6 @@
 Follows `pkg/controller/ttlafterfinished` of Kubernetes 1.36.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from kube32_controllers.common.job import COMPONENT, find_finished_condition

@@ -4,8 +4,6 @@ A task that was started with `Clock.spawn` is busy unless it is waiting in `Cloc
 queues and in-process watches do.
 """
 
-from __future__ import annotations
-
 import asyncio
 
 

@@ -10,8 +10,6 @@ could use such an object during an advance must therefore call `flush` or `forbi
 - A kubelet that has work, and a controller that reconciles a node, flush the heartbeats of that node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 

@@ -1,7 +1,5 @@
 """The default clock, which follows the host's date and can also be advanced."""
 
-from __future__ import annotations
-
 from math import inf
 
 from kube32_sim.apimachinery.clock.base import ClockPauses

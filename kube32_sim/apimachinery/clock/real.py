@@ -1,7 +1,5 @@
 """The clock that follows the system time."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """A virtual clock that also moves by itself."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress

@@ -1,7 +1,5 @@
 """Look up time zones in the `tzdata` package, so that no result depends on the host and no name leads to its files."""
 
-from __future__ import annotations
-
 from functools import cache
 from io import BytesIO
 

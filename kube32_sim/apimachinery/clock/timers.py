@@ -1,7 +1,5 @@
 """The timer queues of a virtual clock."""
 
-from __future__ import annotations
-
 import heapq
 from collections import deque
 from collections.abc import Callable

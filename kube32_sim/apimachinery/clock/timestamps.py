@@ -3,8 +3,6 @@
 Do not format them with `strftime` or `email.utils`. Those import `time` at each call, and a test may have stubbed it.
 """
 
-from __future__ import annotations
-
 from functools import lru_cache
 
 from kube32_sim.apimachinery.mock_defenses.unmocked import UNIX_EPOCH, datetime, timedelta

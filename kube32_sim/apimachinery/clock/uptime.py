@@ -1,7 +1,5 @@
 """Measure real time without the periods in which this process was suspended, as by Ctrl-Z."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 

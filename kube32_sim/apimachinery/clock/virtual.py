@@ -6,8 +6,6 @@ firing the next. It skips heartbeats and other routine work, so that idle time a
 `VirtualClock._move` is the only loop that moves a clock. Advances, steps and ticks differ in where they end.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Awaitable, Callable

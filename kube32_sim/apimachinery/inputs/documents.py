@@ -4,8 +4,6 @@ Follows `YAMLOrJSONDecoder` in apimachinery's `pkg/util/yaml`: JSON values are r
 the rest is YAML. Each document is parsed separately, so that one syntax error does not hide those in other documents.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

@@ -3,8 +3,6 @@
 Each function takes the content of a file, and raises InputError if that is unusable.
 """
 
-from __future__ import annotations
-
 import re
 import ssl
 import tempfile

@@ -1,7 +1,5 @@
 """Read a user's file within a size limit, and decode it as UTF-8, or as UTF-16 if it has a byte order mark."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Iterable, Iterator

@@ -4,8 +4,6 @@ A field that the manager no longer applies is removed unless another manager als
 manager owns is a conflict unless the request is forced.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import islice
 from typing import Any

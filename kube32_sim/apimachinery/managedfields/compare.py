@@ -4,8 +4,6 @@ An absent field differs from a null one. Adding or removing a field affects the 
 or emptying an existing list or map affects only the children.
 """
 
-from __future__ import annotations
-
 from itertools import filterfalse
 from typing import Any
 

@@ -3,8 +3,6 @@
 As in upstream, the API version is part of a manager's identity for Update operations but not for Apply.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Any, NamedTuple

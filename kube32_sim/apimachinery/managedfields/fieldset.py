@@ -9,8 +9,6 @@ item and its port, but neither the list nor the spec:
 Sets share subtrees and must not be modified.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Format values like the `%v`, `%#v`, `%T` and `%q` verbs of Go's fmt package."""
 
-from __future__ import annotations
-
 from typing import Any
 
 _ESCAPES = {

@@ -12,8 +12,6 @@ Atomic lists and maps also describe their contents, for validation. Shapes are c
 recursive.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import cache
 from typing import Any

@@ -1,7 +1,5 @@
 """Update managedFields after a write other than an apply, or after a schema change."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import cache
 from itertools import filterfalse

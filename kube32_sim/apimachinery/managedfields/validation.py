@@ -1,7 +1,5 @@
 """Validate a server-side apply configuration against the shape of its target."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Create sockets although a test in the same process has replaced `socket.socket`, as pytest-socket does."""
 
-from __future__ import annotations
-
 import _socket
 import errno
 import socket

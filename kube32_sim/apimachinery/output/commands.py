@@ -3,8 +3,6 @@
 A stored object, such as an Event, must not contain one: it outlives the server's address, and has many readers.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Format command output, escaping characters that could control the terminal."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Collection, Iterable, Sequence
 from difflib import get_close_matches

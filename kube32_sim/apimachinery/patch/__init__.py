@@ -6,8 +6,6 @@ of Kubernetes 1.36.
 The inputs are never modified, and the result shares unchanged subtrees with the original object.
 """
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.patch.json import PatchNotApplicableError, apply_json_patch
 from kube32_sim.apimachinery.patch.merge import apply_merge_patch
 from kube32_sim.apimachinery.patch.strategic import apply_strategic_merge_patch

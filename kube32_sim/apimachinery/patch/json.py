@@ -4,8 +4,6 @@
 a leading slash loses its first segment.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """JSON Merge Patch (RFC 7396): objects merge, null deletes, everything else replaces."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from kube32_sim.apimachinery.errors import bad_request

@@ -5,8 +5,6 @@ Follows apimachinery's `strategicpatch`, including its list ordering rules and t
 upstream responds with 500.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cache

@@ -1,7 +1,5 @@
 """Build the patch that a client-side `kubectl apply` sends."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from kube32_sim.apimachinery.patch.strategic import DIRECTIVE, ORDER_PREFIX, PatchMeta, lookup_patch_meta

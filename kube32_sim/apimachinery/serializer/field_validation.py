@@ -1,7 +1,5 @@
 """Report unknown and duplicate fields for the `fieldValidation` request option."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from kube32_sim.apimachinery.managedfields.gotext import quote

@@ -4,8 +4,6 @@ Input that orjson rejects is parsed again with the standard library, which locat
 accepts invalid UTF-8 and lone surrogates, replacing them with U+FFFD as Go does.
 """
 
-from __future__ import annotations
-
 import json
 import math
 import re

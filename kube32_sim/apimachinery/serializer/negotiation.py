@@ -4,8 +4,6 @@ As in upstream, the Accept header is checked twice: coarsely by the route, then 
 chosen over protobuf if the client accepts both, because stored objects are already encoded as JSON.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from functools import lru_cache, partial

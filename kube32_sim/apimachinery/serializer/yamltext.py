@@ -4,8 +4,6 @@ Values are built directly from libyaml's events, because PyYAML parses numbers d
 limit alias expansion and does not report duplicate keys.
 """
 
-from __future__ import annotations
-
 import base64
 import marshal
 import math

@@ -1,7 +1,5 @@
 """Replace a file only if it is ours, and so that readers never see a part of it."""
 
-from __future__ import annotations
-
 import os
 import stat
 import tempfile

@@ -1,7 +1,5 @@
 """Caches whose size a client cannot grow without limit."""
 
-from __future__ import annotations
-
 import hashlib
 import sys
 from collections import OrderedDict

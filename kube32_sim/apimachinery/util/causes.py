@@ -4,8 +4,6 @@ Controllers attach a `Cause` to each action, which then runs inside `attribute_w
 pod during its create request calls `record_placement`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import AbstractContextManager
 from contextvars import ContextVar

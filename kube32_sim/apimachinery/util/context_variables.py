@@ -1,7 +1,5 @@
 """Set a context variable for a block, which `ContextVar.set` itself supports only from Python 3.14."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar

@@ -1,7 +1,5 @@
 """Report unexpected exceptions in background work, where no caller would see them."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Hashable

@@ -1,7 +1,5 @@
 """Send HTTP requests over sockets that the caller connects, such as those in a local program's network."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import ssl

@@ -1,7 +1,5 @@
 """Convert between seconds and Go duration strings such as `500ms` and `1m30s`."""
 
-from __future__ import annotations
-
 import json
 import re
 import sys

@@ -1,7 +1,5 @@
 """Create the event loops in which clusters run, and work around the defects of each platform's loop."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import sys

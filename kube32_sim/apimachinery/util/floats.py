@@ -1,7 +1,5 @@
 """Format and encode floating-point numbers as Go does."""
 
-from __future__ import annotations
-
 import math
 import re
 from decimal import Decimal

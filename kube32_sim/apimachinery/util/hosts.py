@@ -1,7 +1,5 @@
 """Parse and format hostnames and IP addresses, discover those of this machine, and describe socket errors."""
 
-from __future__ import annotations
-
 import errno
 import ipaddress
 import os

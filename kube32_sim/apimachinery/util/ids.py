@@ -1,7 +1,5 @@
 """Generate UIDs, name suffixes and other random values, reproducibly if a seed is given."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from typing import Any

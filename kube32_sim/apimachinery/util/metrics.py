@@ -1,7 +1,5 @@
 """Low-overhead counters and histograms. Durations are in real seconds, even with a virtual clock."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Sequence

@@ -6,8 +6,6 @@ cluster can change while it runs, so the caller must check that the result is st
 Tasks that a virtual clock tracks, such as controllers, never offload, because their order must be reproducible.
 """
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Callable

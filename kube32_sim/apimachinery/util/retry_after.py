@@ -1,7 +1,5 @@
 """Repeat a request after a temporary failure. Follows client-go's `rest/with_retry.go`."""
 
-from __future__ import annotations
-
 import errno
 import math
 import re

@@ -4,8 +4,6 @@ These must be written in place, because an atomic rename would replace them. The
 pipe without a peer cannot hang the process. Windows has no such pipes, and no way to open a file without blocking.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import re

@@ -1,7 +1,5 @@
 """Small helpers for asyncio's tasks and futures."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any, Protocol
 

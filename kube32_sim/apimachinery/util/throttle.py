@@ -1,7 +1,5 @@
 """Spread a burst of writes over several event loop iterations."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 

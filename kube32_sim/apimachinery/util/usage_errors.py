@@ -3,8 +3,6 @@
 Any other exception keeps its traceback, because it may be a bug in the simulator or in a function of the caller.
 """
 
-from __future__ import annotations
-
 
 class UsageError(Exception):
     """Base class of the errors that the caller caused. Each subclass is also one of Python's built-in exceptions."""

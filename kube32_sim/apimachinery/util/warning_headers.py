@@ -1,7 +1,5 @@
 """Read the Warning headers of an API response."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 

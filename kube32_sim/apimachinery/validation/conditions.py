@@ -1,7 +1,5 @@
 """Validate lists of `metav1.Condition`, following upstream's `ValidateConditions`."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 

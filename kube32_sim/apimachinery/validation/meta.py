@@ -4,8 +4,6 @@ Follows apimachinery's `pkg/api/validation/objectmeta.go` and the core API's rul
 are not validated here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from functools import lru_cache
 from typing import TYPE_CHECKING

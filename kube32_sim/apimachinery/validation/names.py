@@ -5,8 +5,6 @@ empty if the value is valid. The lists can be shared, so callers must not modify
 generateName and may end in a dash.
 """
 
-from __future__ import annotations
-
 import re
 
 from kube32_sim.apimachinery.util.caches import memoize_short_strings

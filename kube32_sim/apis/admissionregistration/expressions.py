@@ -3,8 +3,6 @@
 Variable types and messages follow apiserver's `pkg/admission/plugin/cel`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import cache
 from typing import TYPE_CHECKING, Any, NamedTuple

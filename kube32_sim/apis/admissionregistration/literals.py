@@ -4,8 +4,6 @@ The type checker needs each type's fields in advance, so they are inferred from 
 `Object.spec` is checked as `Object_spec`. For evaluation, each literal becomes a map that is tagged with its type.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Any, NamedTuple
 

@@ -3,8 +3,6 @@
 Otherwise, policy messages could leak them. Follows upstream's `pkg/registry/admissionregistration/*/authz.go`.
 """
 
-from __future__ import annotations
-
 from functools import cache
 from typing import TYPE_CHECKING
 

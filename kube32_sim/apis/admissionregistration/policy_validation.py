@@ -3,8 +3,6 @@
 Rules, error order and messages follow upstream's `pkg/apis/admissionregistration/validation`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

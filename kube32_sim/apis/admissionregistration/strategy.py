@@ -3,8 +3,6 @@
 The validators depend on CEL and are imported lazily to keep startup fast.
 """
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.errors import FieldError
 from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject

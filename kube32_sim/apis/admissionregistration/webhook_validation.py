@@ -3,8 +3,6 @@
 Rules and messages follow upstream's `pkg/apis/admissionregistration/validation` and apiserver's `pkg/util/webhook`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from urllib.parse import urlsplit
 

@@ -1,7 +1,5 @@
 """Decode custom resources from request bodies."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.errors import bad_request, invalid, invalid_value
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.schema import OBJECT_META

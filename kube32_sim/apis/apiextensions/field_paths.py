@@ -1,7 +1,5 @@
 """Resolve the paths in `selectableFields` and in the `fieldPath` of CEL rules."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import NamedTuple

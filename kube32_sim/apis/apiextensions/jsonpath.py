@@ -3,8 +3,6 @@
 The dialect is that of client-go's `util/jsonpath`, without `range` and literal template text.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Sequence
 from operator import eq, ge, gt, le, lt, ne

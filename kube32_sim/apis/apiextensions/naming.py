@@ -3,8 +3,6 @@
 Rules and messages follow apiextensions-apiserver's naming, establishing and approval controllers.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 

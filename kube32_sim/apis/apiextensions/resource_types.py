@@ -1,7 +1,5 @@
 """Build the resource types of a CustomResourceDefinition, with their printer columns and write strategy."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from functools import cached_property, partial

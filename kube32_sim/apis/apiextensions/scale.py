@@ -3,8 +3,6 @@
 Rules and messages follow apiextensions-apiserver's custom resource validator and `unstructured.NestedInt64`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 

@@ -4,8 +4,6 @@ Validation is imported lazily to keep startup fast. `apiserver/registry/custom_t
 maintains the CRD's conditions and accepted names.
 """
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.errors import FieldError
 from kube32_sim.apimachinery.meta import find_condition
 from kube32_sim.apimachinery.strategy import Strategy, WriteContext

@@ -1,7 +1,5 @@
 """Pruning, defaulting, validation and storage conversion for each version of a CRD."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import cached_property

@@ -1,7 +1,5 @@
 """Defaults and write strategies for the apps kinds, ReplicationController and PodTemplate."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from kube32_sim.apimachinery.errors import NON_NEGATIVE_MSG, FieldError, invalid_value, required

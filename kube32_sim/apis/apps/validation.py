@@ -1,7 +1,5 @@
 """Validate the spec and status of the workload kinds."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ The only metric in v1 is average CPU utilization. As in upstream, all other v2 f
 they survive a round trip through a v1 client.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import orjson

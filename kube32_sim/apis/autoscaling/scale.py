@@ -1,7 +1,5 @@
 """Convert between scalable objects and the autoscaling/v1 Scale of their `scale` subresource."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.errors import (
     NON_NEGATIVE_MSG,
     OPTIMISTIC_LOCK_MSG,

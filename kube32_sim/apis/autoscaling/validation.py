@@ -1,7 +1,5 @@
 """Validate autoscaling/v2 HorizontalPodAutoscalers, following upstream's `pkg/apis/autoscaling/validation`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from kube32_sim.apimachinery.errors import FieldError, forbidden_field, invalid_value, not_supported, required

@@ -4,8 +4,6 @@ The syntax and messages are those of robfig/cron, which Kubernetes uses: five st
 `@daily` or `@every 1h30m`.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable

@@ -3,8 +3,6 @@
 Index lists come from clients, so they may be unsorted or contain ranges as large as `0-999999999`.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 Most rules apply only to changed fields, so an already invalid status does not block unrelated updates.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Write strategies for Job and CronJob."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.errors import FieldError
 from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject

@@ -1,7 +1,5 @@
 """Validate Job and CronJob specs, following upstream's `pkg/apis/batch/validation`."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -4,8 +4,6 @@ Cost is upstream's measure. It ignores some expensive operations, such as buildi
 nested lists, so those are limited separately as work. Building one list element is one unit of work.
 """
 
-from __future__ import annotations
-
 from contextvars import ContextVar
 from dataclasses import dataclass
 

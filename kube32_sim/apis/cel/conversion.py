@@ -3,8 +3,6 @@
 JSON has no timestamps, durations, bytes or sets, and does not distinguish 1 from 1.0.
 """
 
-from __future__ import annotations
-
 import base64
 import re
 from collections.abc import Callable

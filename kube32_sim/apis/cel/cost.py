@@ -4,8 +4,6 @@ The algorithm is that of cel-go's `checker/cost.go` as Kubernetes configures it 
 match upstream exactly, because `CostBudget` uses them to accept or reject a CRD.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import reduce

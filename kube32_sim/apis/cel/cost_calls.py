@@ -4,8 +4,6 @@ The formulas come from cel-go (`checker/cost.go`, `ext/sets.go`, `ext/strings.go
 `pkg/cel/library/cost.go`. All other functions cost one unit.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ Without maxLength, maxItems or maxProperties, a value is limited only by the 3 M
 apiserver's `pkg/cel/limits.go` and `pkg/cel/common/schemas.go`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from math import ceil

@@ -3,8 +3,6 @@
 The descriptors are used only for type checking. At run time, objects are plain dicts.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from google.protobuf import any_pb2, duration_pb2, struct_pb2, timestamp_pb2, wrappers_pb2

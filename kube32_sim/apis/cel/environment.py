@@ -11,8 +11,6 @@ The CEL library's parser limits nesting to 32 levels instead of upstream's 250, 
 a level.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

@@ -4,8 +4,6 @@ The CEL library's own evaluator cannot measure cost or be interrupted, and it st
 error is a `ValueError` with cel-go's message.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from functools import lru_cache
 from typing import Any

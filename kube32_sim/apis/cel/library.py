@@ -4,8 +4,6 @@ The library uses about 20 MB of memory, so it is imported lazily, and only here.
 type-checks them against the Kubernetes declarations. `interpreter` evaluates them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import lru_cache
 from typing import Protocol

@@ -1,7 +1,5 @@
 """Check the literals of CEL expressions, which the type checker does not validate."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator
 

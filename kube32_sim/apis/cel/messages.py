@@ -1,7 +1,5 @@
 """Translate compile errors of the C++ CEL library to those of cel-go, which Kubernetes returns."""
 
-from __future__ import annotations
-
 import re
 
 LIMIT_EXCEEDED = "operation cancelled: actual cost limit exceeded"

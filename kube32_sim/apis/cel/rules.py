@@ -3,8 +3,6 @@
 Follows apiextensions-apiserver's `pkg/apiserver/schema/cel/validation.go`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from functools import cache, lru_cache, partial

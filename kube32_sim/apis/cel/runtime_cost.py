@@ -4,8 +4,6 @@ The formulas are those of cel-go and of apiserver's `pkg/cel/library/cost.go`. U
 Upstream charges the cost after a call. Here it is charged first, so that a call that exceeds the limit never runs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from math import ceil
 from typing import Any

@@ -1,7 +1,5 @@
 """Convert the sized types of schemas to types for the CEL checker."""
 
-from __future__ import annotations
-
 from kube32_sim.apis.cel.cost_sizes import SizedType
 from kube32_sim.apis.cel.types import (
     DURATION,

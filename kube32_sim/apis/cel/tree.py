@@ -4,8 +4,6 @@ cel-expr-python exposes a tree only as a serialized `cel.expr.CheckedExpr` or `c
 `google.protobuf.Any`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, field, fields
 from functools import lru_cache

@@ -4,8 +4,6 @@ Nested expressions and types are declared as bytes and parsed one level at a tim
 does not restrict expressions.
 """
 
-from __future__ import annotations
-
 from functools import cache
 from typing import Any
 

@@ -4,8 +4,6 @@ A map is the only type with two parameters, and only a variable lets an expressi
 `.map(v, {v: v})` in a chain doubles the type, and the checker can neither be limited nor interrupted.
 """
 
-from __future__ import annotations
-
 from kube32_sim.apis.cel.messages import CompileError
 from kube32_sim.apis.cel.tree import Call, Comprehension, Constant, Expr, Ident, StructExpr, walk
 

@@ -1,7 +1,5 @@
 """Types and field names for checking CEL expressions, defined without importing the CEL library."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Represent and compare CEL values. Null, bool, int, double, string, bytes, list and map are plain Python values."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 

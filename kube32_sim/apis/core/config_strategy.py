@@ -1,7 +1,5 @@
 """Write strategies for ConfigMap, Secret, LimitRange and ResourceQuota."""
 
-from __future__ import annotations
-
 import base64
 
 from kube32_sim.apimachinery.errors import FieldError

@@ -1,7 +1,5 @@
 """Validate ConfigMaps and Secrets, following upstream's `pkg/apis/core/validation`."""
 
-from __future__ import annotations
-
 import base64
 import re
 

@@ -3,8 +3,6 @@
 Objects are always in their core/v1 form here, regardless of the API group of the request.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from kube32_sim.apimachinery.errors import FieldError, invalid_value, required

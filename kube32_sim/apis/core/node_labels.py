@@ -1,7 +1,5 @@
 """Warn about deprecated node labels in selectors, affinities and topologies."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from kube32_sim.apimachinery.types import JsonObject

@@ -1,7 +1,5 @@
 """Identify node types, and detect kube32 boards, whose `status.allocatable` excludes the resources of running pods."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.leniency import BOARD_DOMAINS
 from kube32_sim.apimachinery.meta import get_annotations, is_condition_true

@@ -1,7 +1,5 @@
 """Relate a cluster's size to the annotation that says how long kubelets may cache ConfigMaps and Secrets."""
 
-from __future__ import annotations
-
 from math import inf
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Validate the taints, resources, pod CIDRs and immutable fields of nodes."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

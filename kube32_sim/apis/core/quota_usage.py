@@ -1,7 +1,5 @@
 """Compute the ResourceQuota usage of objects, for both quota admission and the quota controller."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import lru_cache, partial

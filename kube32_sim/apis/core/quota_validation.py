@@ -1,7 +1,5 @@
 """Validate LimitRanges and ResourceQuotas, following upstream's `pkg/apis/core/validation`."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from typing import Any
 

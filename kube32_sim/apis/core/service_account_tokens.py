@@ -4,8 +4,6 @@ Every cluster has its own signing key, because copies and snapshots keep the UID
 persistent storage also persists its key (see `cluster.credentials`).
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 import hashlib

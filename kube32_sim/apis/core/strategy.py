@@ -1,7 +1,5 @@
 """Write strategies for Node, Namespace and ServiceAccount."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.errors import FieldError, invalid_value
 from kube32_sim.apimachinery.meta import KUBERNETES_FINALIZER
 from kube32_sim.apimachinery.strategy import Strategy, WriteContext

@@ -1,7 +1,5 @@
 """Match the tolerations of pods against the taints of nodes. The schedulers use `kestrel.filters` on their model."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from math import inf
 

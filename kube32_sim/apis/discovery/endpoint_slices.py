@@ -4,8 +4,6 @@
 capacity, and slices are never compacted. `build_numbered_slices` follows kube32, whose slices have no size limit.
 """
 
-from __future__ import annotations
-
 import zlib
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence

@@ -6,8 +6,6 @@ not resolve is listed without that port. The output has kube-controller-manager'
 order of the pods. The caller sets the UID, creation timestamp and resourceVersion.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from operator import attrgetter

@@ -1,7 +1,5 @@
 """Validate Endpoints and EndpointSlices with upstream's rules and messages."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.errors import FieldError, invalid_value, required, too_many
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names

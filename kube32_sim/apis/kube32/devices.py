@@ -1,7 +1,5 @@
 """Recognize the objects that belong to a Device: its driver pod and its Service."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.meta import get_controller_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.kube32 import API_VERSION

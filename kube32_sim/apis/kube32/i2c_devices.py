@@ -1,7 +1,5 @@
 """Parse the pod annotation that requests one device on a shared I2C bus. kube32 calls this a device grant."""
 
-from __future__ import annotations
-
 import re
 from typing import NamedTuple
 

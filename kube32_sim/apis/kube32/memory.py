@@ -1,7 +1,5 @@
 """The memory that a pod takes on a board."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Final, Literal, NamedTuple
 

@@ -1,7 +1,5 @@
 """Determine whether a pod can be saved or moved to another node."""
 
-from __future__ import annotations
-
 from base64 import b64decode
 from collections.abc import Iterator
 

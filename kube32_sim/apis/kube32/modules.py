@@ -3,8 +3,6 @@
 The facts are from kube32's `images/` directory, `docs/architecture/wasm-runtime.md` and `python/src/kube32/wasm.py`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from difflib import get_close_matches

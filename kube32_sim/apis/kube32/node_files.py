@@ -4,8 +4,6 @@ A file is one Blob whose status has its `path`, `size` and `sha256`, and further
 those include the digest, so a file is replaced atomically when its first Blob is.
 """
 
-from __future__ import annotations
-
 from hashlib import sha256
 
 from kube32_sim.apimachinery.types import JsonObject

@@ -4,8 +4,6 @@ The scheduler, the board file's parser, the Node's status, the capability firewa
 `PERIPHERALS`. A *unit* is one pin, channel or bus.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Literal, NamedTuple
 

@@ -1,7 +1,5 @@
 """Parse the pod annotations that assign pins to a board's buses and RMT channels."""
 
-from __future__ import annotations
-
 from kube32_sim.apis.kube32.peripherals import ROUTED_PERIPHERALS
 
 _SYNTAX = {peripheral.format_annotation(): peripheral for peripheral in ROUTED_PERIPHERALS.values()}

@@ -1,7 +1,5 @@
 """Schemas of the `kube32.io` kinds."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.schema import INT_OR_STRING_DEFINITION
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.kube32 import API_VERSION, PREFIX

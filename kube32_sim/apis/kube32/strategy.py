@@ -1,7 +1,5 @@
 """Defaults and validation for Device, Checkpoint and FirmwareRollout, and the catalog of device drivers."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import NamedTuple

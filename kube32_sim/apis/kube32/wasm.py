@@ -3,8 +3,6 @@
 The format is defined in section 5 of the WebAssembly core specification.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 HEADER = b"\0asm\1\0\0\0"

@@ -3,8 +3,6 @@
 Follows `staging/src/k8s.io/metrics/pkg/apis/metrics/v1beta1` of Kubernetes 1.36.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import reduce
 

@@ -5,8 +5,6 @@ Follows `pkg/printers/internalversion` of Kubernetes 1.36.
 Each printer module defines `COLUMNS`, keyed by (group, kind). Other kinds show their name and creation time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

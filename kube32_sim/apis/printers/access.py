@@ -1,7 +1,5 @@
 """Table columns for role bindings, CSRs, admission configuration, flow control and APIServices."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from kube32_sim.apimachinery.meta import find_condition, get_name

@@ -1,7 +1,5 @@
 """Table columns for ConfigMaps, Secrets, ServiceAccounts, ResourceQuotas, ComponentStatuses and Events."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from kube32_sim.apimachinery.meta import get_name

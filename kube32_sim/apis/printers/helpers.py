@@ -1,7 +1,5 @@
 """Column definitions and cell formatters that all table printers share."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Table columns for Pods and PodTemplates."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

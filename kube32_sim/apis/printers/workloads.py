@@ -1,7 +1,5 @@
 """Table columns for workloads, PodDisruptionBudgets and PriorityClasses."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from kube32_sim.apimachinery.meta import get_controller_of, get_name

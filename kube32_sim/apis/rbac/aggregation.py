@@ -1,7 +1,5 @@
 """ClusterRole aggregation, following upstream's clusterrole-aggregation controller."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import orjson

@@ -4,8 +4,6 @@
 and cached until any role or binding changes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple
 

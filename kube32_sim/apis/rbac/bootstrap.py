@@ -1,7 +1,5 @@
 """Build the default RBAC roles and bindings from `bootstrap_roles.toml`."""
 
-from __future__ import annotations
-
 import tomllib
 from collections.abc import Iterator, Mapping
 from functools import cache

@@ -3,8 +3,6 @@
 Follows upstream's `pkg/registry/rbac/*/policybased`. The RBAC strategies run these checks before validation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from functools import reduce
 from itertools import chain

@@ -1,7 +1,5 @@
 """Validate RBAC objects with upstream's rules, error order and messages."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.errors import FieldError, invalid_value, not_supported, required
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names

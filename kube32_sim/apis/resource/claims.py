@@ -1,7 +1,5 @@
 """Validate ResourceClaims and DeviceClasses with the rules and messages of Kubernetes."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Sequence
 from functools import partial

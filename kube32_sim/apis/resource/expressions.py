@@ -1,7 +1,5 @@
 """Check and evaluate the CEL expressions of device selectors. Import this module on demand: it loads CEL."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import lru_cache
 from typing import Any

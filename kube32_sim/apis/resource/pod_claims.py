@@ -1,7 +1,5 @@
 """Relate pods to their ResourceClaims, for the scheduler and the resourceclaim controller."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.types import JsonObject

@@ -1,7 +1,5 @@
 """Validate ResourceSlices with the rules and messages of Kubernetes."""
 
-from __future__ import annotations
-
 import re
 from functools import partial
 from itertools import pairwise

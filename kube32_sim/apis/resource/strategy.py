@@ -1,7 +1,5 @@
 """Write strategies for the resource.k8s.io kinds."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from kube32_sim.apimachinery.errors import (

@@ -1,7 +1,5 @@
 """Name the features of Dynamic Resource Allocation that are not simulated. All are alpha in Kubernetes 1.34."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.resource.pod_claims import list_alternatives
 

@@ -1,7 +1,5 @@
 """Validation rules that claims, device classes and slices share."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from typing import Any

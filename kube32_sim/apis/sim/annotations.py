@@ -4,8 +4,6 @@ The kubelet and the pod log endpoint act on them. Admission rejects unknown name
 store or snapshot can still have one, which its kubelet ignores and reports.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Callable, Mapping

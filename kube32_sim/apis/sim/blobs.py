@@ -1,7 +1,5 @@
 """Schemas of `blobs`. Binary data is stored as objects, so that stores and snapshots include it."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.schema_helpers import (
     build_kind_schema,

@@ -1,7 +1,5 @@
 """Schemas of `clocks` and its `advance` subresource, served by `features/clock/resource.py`."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.schema_helpers import (
     META,

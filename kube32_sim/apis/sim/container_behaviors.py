@@ -1,7 +1,5 @@
 """The ContainerBehavior type: its schema, validation, columns and parsed form (see docs/reference/containers.md)."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from fnmatch import fnmatchcase

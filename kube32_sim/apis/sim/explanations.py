@@ -1,7 +1,5 @@
 """Schemas of `explanations`, served by `features/why` (see docs/how-to/why.md)."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.schema_helpers import (
     META,

@@ -1,7 +1,5 @@
 """Schemas of `faultscenarios`, served by `features/faults/resource` (see docs/how-to/faults.md)."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.schema_helpers import (
     META,

@@ -1,7 +1,5 @@
 """Schemas of `nodeforecasts`, which `features/why/upcoming.py` computes for the dashboard."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim import schema_helpers as schemas
 

@@ -1,7 +1,5 @@
 """Schemas of `schedulingpreviews`, served by `features/preview/resource` (see docs/how-to/preview.md)."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.schema_helpers import (
     build_kind_schema,

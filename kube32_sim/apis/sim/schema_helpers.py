@@ -1,7 +1,5 @@
 """Helpers that build `sim.kube32.io` schemas in the format of `apimachinery.schema.get_all_definitions`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 from kube32_sim.apimachinery import schema

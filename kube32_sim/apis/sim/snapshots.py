@@ -1,7 +1,5 @@
 """Schemas of `snapshots`, which import objects verbatim (see docs/how-to/server.md)."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.schema_helpers import (
     build_kind_schema,

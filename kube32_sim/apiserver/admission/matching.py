@@ -5,8 +5,6 @@ apiserver's `pkg/admission/plugin/policy/matching` and `pkg/admission/plugin/web
 are evaluated separately.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 

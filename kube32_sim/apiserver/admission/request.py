@@ -1,7 +1,5 @@
 """The request passed to admission policies and webhooks, and the interface for dispatching policies."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Protocol

@@ -1,7 +1,5 @@
 """Authenticate requests by client certificate, static token or ServiceAccount token."""
 
-from __future__ import annotations
-
 import csv
 import logging
 import re

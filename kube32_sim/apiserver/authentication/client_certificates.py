@@ -4,8 +4,6 @@ Certificates are optional, but an untrusted or expired one fails the TLS handsha
 the organizations are the groups (upstream's `CommonNameUserConversion`).
 """
 
-from __future__ import annotations
-
 import ssl
 from functools import lru_cache
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The secrets with which a server authenticates itself and its clients."""
 
-from __future__ import annotations
-
 import ssl
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING

@@ -4,8 +4,6 @@ A user without the `impersonate` verb can still use constrained impersonation, w
 on the requested resource and `impersonate:MODE` on the impersonated identity.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Read the key files for ServiceAccount tokens, in the formats that kube-apiserver accepts."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Serve the OpenID discovery document and the public key for verifying ServiceAccount tokens."""
 
-from __future__ import annotations
-
 import orjson
 from aiohttp import web
 

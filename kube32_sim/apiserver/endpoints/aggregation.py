@@ -1,7 +1,5 @@
 """Reject requests for aggregated APIs, which the simulator does not proxy."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.group_resources import API_SERVICES
 from kube32_sim.apimachinery.paths import RequestInfo

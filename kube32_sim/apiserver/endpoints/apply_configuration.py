@@ -1,7 +1,5 @@
 """Parse the body of a server-side apply request, which is a partial object in YAML or JSON."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from kube32_sim.apimachinery import errors, leniency

@@ -4,8 +4,6 @@ The special cases for writes apply only to resource types that set `lenient` or 
 still go through admission and validation.
 """
 
-from __future__ import annotations
-
 import hashlib
 from copy import deepcopy
 from dataclasses import replace

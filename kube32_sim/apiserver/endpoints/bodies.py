@@ -3,8 +3,6 @@
 Decoded resource objects omit apiVersion and kind, which their resource type supplies.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container
 from dataclasses import dataclass, field
 from functools import cache

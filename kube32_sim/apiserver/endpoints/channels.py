@@ -4,8 +4,6 @@ The first byte of each message names its channel. Version 4 added the final Stat
 signal that closes stdin. The base64 variants use text messages and name the channel with a digit.
 """
 
-from __future__ import annotations
-
 import asyncio
 import binascii
 from base64 import b64decode, b64encode

@@ -1,7 +1,5 @@
 """Build the legacy and aggregated discovery documents from the resource table, and the `/version` response."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import platform

@@ -5,8 +5,6 @@ Every stored revision carries its JSON, so the plain format mostly concatenates 
 then converts to the encoding that the client requested.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import replace
 from functools import lru_cache

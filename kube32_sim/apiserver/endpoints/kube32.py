@@ -1,7 +1,5 @@
 """Serve the `kube32.io` endpoints whose bodies are not API objects: images, firmware, `activate` and `data`."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from hashlib import sha256

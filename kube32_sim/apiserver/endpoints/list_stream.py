@@ -6,8 +6,6 @@ complete objects are sent with a Content-Length. Other large lists are encoded o
 encoding.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Iterator, Sequence
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Serve a container's log over HTTP or a WebSocket, and follow it. The text comes from `apiserver/registry/logs.py`."""
 
-from __future__ import annotations
-
 import asyncio
 from base64 import b64encode
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """Serve `nodes/NAME/proxy/storage/PATH` for simulated boards, with the responses of kube32's node storage API."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from hashlib import sha256

@@ -1,7 +1,5 @@
 """Serve the non-resource endpoints: discovery, OpenAPI, version, health and metrics."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property

@@ -1,7 +1,5 @@
 """Parse a PATCH body, apply it and decode the result. The patch algorithms are in `apimachinery/patch`."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import orjson

@@ -4,8 +4,6 @@ kubectl tunnels SPDY, and opens two streams for each connection. Other clients n
 one connection to each. Follows `pkg/cri/streaming/portforward` in k8s.io/kubelet of Kubernetes 1.34.
 """
 
-from __future__ import annotations
-
 import asyncio
 from abc import ABC, abstractmethod
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Serve `exec` and `attach`. `RemoteCommands` does the work in the container, and `channels` carries the streams."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from contextlib import ExitStack

@@ -1,7 +1,5 @@
 """Define the context of a resource request, and helpers to read its body and sanitize its headers."""
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Awaitable, Callable
 from functools import cached_property

@@ -4,8 +4,6 @@ Handlers serialize API objects as JSON. Unless the response is streamed, `encode
 the response's Content-Type.
 """
 
-from __future__ import annotations
-
 import asyncio
 import struct
 import zlib

@@ -1,7 +1,5 @@
 """Handle POSTs of objects that are not themselves stored, such as SubjectAccessReview, TokenReview and Binding."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apiserver.registry import reviews

@@ -3,8 +3,6 @@
 Follows section 2 of the SPDY Protocol, Draft 3.1. Kubernetes uses neither its flow control nor its HTTP layer.
 """
 
-from __future__ import annotations
-
 import struct
 import zlib
 from collections.abc import Iterator, Mapping

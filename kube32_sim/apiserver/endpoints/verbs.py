@@ -1,7 +1,5 @@
 """Handle resource requests: parse the options and body, call the registry and format the response."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 from functools import cached_property

@@ -5,8 +5,6 @@ Live events are written directly to the transport, unless they must wait for a c
 backlog grows too large is disconnected so that it cannot affect others.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Iterable

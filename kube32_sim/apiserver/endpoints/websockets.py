@@ -4,8 +4,6 @@ aiohttp performs the handshake and reads the client's messages. Outgoing message
 `responses.encode_websocket_message`, so that a watch event is encoded once for all watchers.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Collection

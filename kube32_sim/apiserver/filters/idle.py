@@ -1,7 +1,5 @@
 """Delay requests until the simulator is idle, so that sequential requests on a virtual clock are reproducible."""
 
-from __future__ import annotations
-
 import asyncio
 
 from kube32_sim.apimachinery.clock.base import Clock

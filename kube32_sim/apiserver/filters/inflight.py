@@ -5,8 +5,6 @@ full or the wait is too long. Reads and writes have separate seats, so slow webh
 exec, attach, clock advances and single-object GETs without query parameters are exempt. All timeouts use real time.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import OrderedDict
 from collections.abc import Mapping

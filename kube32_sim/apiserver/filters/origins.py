@@ -5,8 +5,6 @@ checked only if the server listens on loopback or requires no credentials. Other
 upstream, because a malicious page has no token with which to authenticate.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from urllib.parse import urlsplit
 

@@ -1,7 +1,5 @@
 """Count requests rejected by a limit, and log each limit at most once a minute (see docs/reference/limits.md)."""
 
-from __future__ import annotations
-
 import logging
 from collections import Counter
 

@@ -3,8 +3,6 @@
 The server deliberately sends no CORS headers, so pages from other origins cannot read responses.
 """
 
-from __future__ import annotations
-
 from aiohttp import hdrs
 from multidict import CIMultiDict, istr
 

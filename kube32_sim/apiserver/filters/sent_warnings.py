@@ -1,7 +1,5 @@
 """Log the Warning headers of responses, because the Python client and boards do not show them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from aiohttp import hdrs

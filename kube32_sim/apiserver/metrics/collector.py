@@ -1,7 +1,5 @@
 """Collect a cluster's metrics for `/metrics`."""
 
-from __future__ import annotations
-
 import mmap
 import os
 import sys

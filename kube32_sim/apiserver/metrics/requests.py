@@ -1,7 +1,5 @@
 """Record request counts and latencies with kube-apiserver's labels."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 from kube32_sim.apimachinery.paths import RequestInfo

@@ -5,8 +5,6 @@ only limits the rate of such a loop. Here it would take all the CPU, and keep a 
 writes are refused for a while, and the controller backs off as it does after any other denial.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 
 from kube32_sim.apimachinery import errors

@@ -1,7 +1,5 @@
 """Bind pods to nodes through the `pods/binding` subresource and the legacy `bindings` resource."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.group_resources import NODES, PODS
 from kube32_sim.apimachinery.meta import set_condition

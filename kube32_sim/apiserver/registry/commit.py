@@ -4,8 +4,6 @@ In the memory and SQLite stores nothing here suspends, so a commit is atomic: tw
 address or node capacity. With etcd, `Store.guard` turns such a race into a TransactionConflictError.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 

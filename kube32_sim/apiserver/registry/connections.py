@@ -1,7 +1,5 @@
 """Admit CONNECT requests. Validate proxy requests, then reject them because pods have no network."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.group_resources import ENDPOINTS
 from kube32_sim.apimachinery.paths import Query, parse_bool_param

@@ -3,8 +3,6 @@
 Objects of such a CRD are stored with an apiVersion, so that they stay readable when the storage version changes.
 """
 
-from __future__ import annotations
-
 import orjson
 
 from kube32_sim.apimachinery.resources import ResourceType

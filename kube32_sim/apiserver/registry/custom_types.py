@@ -5,8 +5,6 @@ registers the resource types and creates an APIService for each version. A type 
 create request returns. A deleted CRD is removed after the last of its custom resources.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import AsyncIterator, Awaitable, Callable

@@ -1,7 +1,5 @@
 """Compute the effect of a DELETE from its preconditions, finalizers and grace period."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

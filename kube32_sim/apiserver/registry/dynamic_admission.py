@@ -5,8 +5,6 @@ mutating plugins and `validate` after built-in validation. The order matches ups
 webhooks, one reinvocation round if the object changed, validating policies, validating webhooks.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Sequence
 from typing import Protocol
 

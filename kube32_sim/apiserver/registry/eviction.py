@@ -4,8 +4,6 @@ The disruption controller computes how many disruptions a budget allows. Each ev
 records the pod in the budget's status, so concurrent evictions cannot both use the last allowed disruption.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from kube32_sim.apimachinery import errors

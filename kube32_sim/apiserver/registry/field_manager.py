@@ -3,8 +3,6 @@
 Unless stated otherwise, objects are in their storage version (see `apis.conversion`) and omit apiVersion and kind.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from functools import cache, lru_cache

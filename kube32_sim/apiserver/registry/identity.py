@@ -1,7 +1,5 @@
 """Generate object names, and check the name, namespace, UID and resourceVersion in request bodies."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.group_resources import (
     API_SERVICES,

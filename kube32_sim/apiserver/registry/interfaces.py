@@ -1,7 +1,5 @@
 """Define the registry's request and result types and its extension points."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import NamedTuple, Protocol

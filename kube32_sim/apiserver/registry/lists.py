@@ -1,7 +1,5 @@
 """Serve paginated lists, and build the selections that lists and watches share."""
 
-from __future__ import annotations
-
 import base64
 import posixpath
 import re

@@ -1,7 +1,5 @@
 """Add the log records that kube32 kubelets upload to the log store."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339

@@ -5,8 +5,6 @@ annotation, which every attempt logs at its start, or else what the simulated co
 annotation does not apply if the pod's kubelet is expected to upload the log.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from io import BytesIO

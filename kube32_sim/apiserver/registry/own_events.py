@@ -4,8 +4,6 @@ These Events are valid by construction and differ only in their values, so they 
 share their managedFields. The stored object is the same as after a regular create or patch.
 """
 
-from __future__ import annotations
-
 from itertools import compress
 
 import orjson

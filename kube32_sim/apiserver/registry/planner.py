@@ -1,7 +1,5 @@
 """Decide which steps apply to a write once per resource type and operation, instead of on every write."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType

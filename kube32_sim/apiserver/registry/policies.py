@@ -3,8 +3,6 @@
 `apiserver.admission.policy` evaluates the policies, and `dynamic_admission` decides when they run.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Awaitable, Callable, Sequence
 from functools import cache, partial

@@ -5,8 +5,6 @@ therefore repeats the checks that depend on other objects. The order of the step
 their errors and warnings. Every step raises ApiError to reject the write.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import orjson

@@ -1,7 +1,5 @@
 """Keep the RBAC authorizer in sync with the store, and aggregate ClusterRoles."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from typing import Protocol
 

@@ -1,7 +1,5 @@
 """Read stored objects on behalf of strategies, admission and the registry."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Any
 

@@ -4,8 +4,6 @@ The registry is independent of HTTP. It takes decoded objects, returns a `WriteR
 describes its input as a `Write` and passes it to `Registry._execute`, which runs `prepare` and then `commit`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from copy import copy
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Remember why status reports were refused or partly dropped, which otherwise only their senders know."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 import orjson

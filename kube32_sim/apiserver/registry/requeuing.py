@@ -5,8 +5,6 @@ deletion that would remove the stopped victim replaces it with a pending pod ins
 stored exactly once at every moment. Any other deletion erases the record, so a pod that a user deletes stays deleted.
 """
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.group_resources import NODES
 from kube32_sim.apimachinery.meta import get_controller_of
 from kube32_sim.apimachinery.types import JsonObject

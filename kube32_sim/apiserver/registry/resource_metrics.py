@@ -1,7 +1,5 @@
 """Serve the Metrics API from the samples that boards upload and from the usage of simulated nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Handle access reviews, token reviews and token requests, none of which are stored."""
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Callable, Sequence
 from typing import NamedTuple, Protocol

@@ -3,8 +3,6 @@
 As in upstream, the IPAddress is created before its Service has the address and deleted after it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from contextlib import suppress
 from functools import partial

@@ -5,8 +5,6 @@ values. They are marked as used when `ServiceAllocators.observe` sees the stored
 writes need no cleanup.
 """
 
-from __future__ import annotations
-
 import ipaddress
 from collections import Counter
 from collections.abc import Callable, Container, Iterable, Iterator

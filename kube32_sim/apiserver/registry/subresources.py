@@ -4,8 +4,6 @@
 distinguishes by `WriteContext.subresource`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 

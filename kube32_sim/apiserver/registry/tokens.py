@@ -1,7 +1,5 @@
 """Implement the serviceaccounts/token subresource, and authenticate bearer tokens."""
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import secrets

@@ -1,7 +1,5 @@
 """Serialize the updates of an object that would otherwise keep invalidating each other's work."""
 
-from __future__ import annotations
-
 import asyncio
 from weakref import WeakValueDictionary
 

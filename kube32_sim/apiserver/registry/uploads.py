@@ -1,7 +1,5 @@
 """Parse the JSON that kube32's kubelet uploads, which is not in the format of API objects."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import orjson

@@ -4,8 +4,6 @@ Some can also be created, updated and deleted (`WritableResource`). Resources th
 snapshots, register a `PostHandler`. Kubernetes' review APIs are in `apiserver.endpoints.reviews`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterable
 from typing import Protocol, runtime_checkable
 

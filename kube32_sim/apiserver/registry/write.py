@@ -1,7 +1,5 @@
 """Define the state of a write, the plan that selects its steps, and the hook for kind-specific steps."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple

@@ -11,8 +11,6 @@ This module therefore accepts each socket itself, and hands it over with `connec
 its own task, so a silent client delays nobody.
 """
 
-from __future__ import annotations
-
 import _socket
 import asyncio
 import errno

@@ -3,8 +3,6 @@
 This uses aiohttp's low-level `web.Server`. `apimachinery.paths` parses the paths, so a router would only add overhead.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import ssl

@@ -4,8 +4,6 @@ Clients store the CA certificate, so a server with a persistent store also persi
 The server certificate is reissued at every start.
 """
 
-from __future__ import annotations
-
 import ipaddress
 from collections.abc import Sequence
 from dataclasses import dataclass, field

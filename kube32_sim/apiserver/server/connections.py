@@ -4,8 +4,6 @@ A connection may be idle between requests. The headers must be complete within `
 of the first byte of a later request. TCP keepalive detects dead peers.
 """
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from collections.abc import Coroutine, Iterable

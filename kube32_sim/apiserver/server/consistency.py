@@ -1,7 +1,5 @@
 """Show a request only state that is current and durable, and the same in every run on a virtual clock."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Reject or warn about configurations that expose the server or its secrets to others."""
 
-from __future__ import annotations
-
 import logging
 import stat
 import sys

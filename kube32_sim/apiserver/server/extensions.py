@@ -1,7 +1,5 @@
 """Define the interfaces through which features attach to the API server's request handling."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterable
 from typing import Protocol
 

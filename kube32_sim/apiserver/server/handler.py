@@ -1,7 +1,5 @@
 """Authenticate, authorize and route each request, and convert errors to a Status."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import sys

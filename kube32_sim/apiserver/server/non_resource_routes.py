@@ -1,7 +1,5 @@
 """Route the requests that name no resource: discovery, OpenAPI, OpenID, health checks and metrics."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial

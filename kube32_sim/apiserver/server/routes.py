@@ -1,7 +1,5 @@
 """Resolve each endpoint to its resource type and handler chain once, instead of on every request."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 

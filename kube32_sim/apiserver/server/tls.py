@@ -1,7 +1,5 @@
 """Build the server's TLS context from certificate files or a self-signed CA."""
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import Callable, Sequence
 from pathlib import Path

@@ -7,8 +7,6 @@ The page is plain JavaScript, without a build step. Browsers allow six connectio
 nodes, pods and Events, and polls everything else. `freshness.js` decides whether the page may call itself live.
 """
 
-from __future__ import annotations
-
 import hashlib
 from dataclasses import dataclass
 from functools import cache

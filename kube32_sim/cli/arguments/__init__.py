@@ -3,8 +3,6 @@
 This package must be importable with only the standard library, so that help needs no installed dependencies.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 from kube32_sim.apimachinery.output.commands import PROGRAM_ENV_VAR, get_program_name

@@ -1,7 +1,5 @@
 """Arguments of `kube32-sim check-kubelet`."""
 
-from __future__ import annotations
-
 from kube32_sim.cli.arguments.parser import Commands, add_command, add_output_option, parse_duration_argument
 
 

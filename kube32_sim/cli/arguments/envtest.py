@@ -1,7 +1,5 @@
 """Arguments of `kube32-sim envtest`."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from kube32_sim.cli.arguments.parser import Commands, add_command

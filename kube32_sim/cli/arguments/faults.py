@@ -1,7 +1,5 @@
 """Arguments of `kube32-sim faults`."""
 
-from __future__ import annotations
-
 from kube32_sim.cli.arguments.parser import Commands, add_action, add_action_subparsers, add_command, add_output_option
 from kube32_sim.fault_kinds import NODE_FAULT_SYNTAX, POD_FAULT_SYNTAX
 

@@ -1,7 +1,5 @@
 """Derive command-line flags from the declarations in `kube32_sim.options`."""
 
-from __future__ import annotations
-
 import argparse
 from typing import Any
 

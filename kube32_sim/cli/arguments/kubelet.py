@@ -1,7 +1,5 @@
 """Arguments of `kube32-sim kubelet`."""
 
-from __future__ import annotations
-
 from kube32_sim.cli.arguments.flags import add_flag, add_serve_flags
 from kube32_sim.cli.arguments.parser import SERVER_LOOKUP_HELP, Commands, add_command, add_replica_options
 from kube32_sim.options import DEFAULT_PROFILE, SERVE_OPTIONS

@@ -1,7 +1,5 @@
 """The argument parser, and the options and help layout that commands share."""
 
-from __future__ import annotations
-
 import argparse
 import difflib
 import re

@@ -1,7 +1,5 @@
 """Arguments of `kube32-sim preview`."""
 
-from __future__ import annotations
-
 import argparse
 
 from kube32_sim.cli.arguments.flags import add_flag, add_serve_flags

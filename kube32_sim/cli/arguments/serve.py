@@ -1,7 +1,5 @@
 """Arguments of `kube32-sim serve`."""
 
-from __future__ import annotations
-
 import argparse
 from typing import Any
 

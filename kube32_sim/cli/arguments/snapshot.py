@@ -1,7 +1,5 @@
 """Arguments of `kube32-sim snapshot`."""
 
-from __future__ import annotations
-
 from kube32_sim.cli.arguments.parser import Commands, add_action, add_action_subparsers, add_command
 
 

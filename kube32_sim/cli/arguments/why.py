@@ -1,7 +1,5 @@
 """Arguments of `kube32-sim why`."""
 
-from __future__ import annotations
-
 from kube32_sim.cli.arguments.parser import (
     SERVER_LOOKUP_HELP,
     Commands,

@@ -1,7 +1,5 @@
 """`kube32-sim check-kubelet`: check that a kubelet script runs pods and survives faults."""
 
-from __future__ import annotations
-
 import argparse
 import logging
 from collections.abc import Collection

@@ -1,7 +1,5 @@
 """Implement `kube32-sim clock`, which shows or advances the clock of a running simulator."""
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Callable, Coroutine
 from contextlib import suppress

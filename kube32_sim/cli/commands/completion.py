@@ -1,7 +1,5 @@
 """Implement `kube32-sim completion`, which generates a shell script from the argument parser."""
 
-from __future__ import annotations
-
 import argparse
 
 import shtab

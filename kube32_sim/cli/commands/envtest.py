@@ -1,7 +1,5 @@
 """Implement `kube32-sim envtest`, which writes the programs that controller-runtime's envtest starts."""
 
-from __future__ import annotations
-
 import argparse
 import hashlib
 import os

@@ -1,7 +1,5 @@
 """Implement `kube32-sim faults`, which injects pod, node and API faults (docs/how-to/faults.md)."""
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Callable, Coroutine
 

@@ -1,7 +1,5 @@
 """Implement `kube32-sim kubelet`, which runs simulated nodes in a separate process."""
 
-from __future__ import annotations
-
 import argparse
 
 from kube32_sim.apimachinery.types import Work

@@ -1,7 +1,5 @@
 """Write command results to standard output as JSON, YAML or text."""
 
-from __future__ import annotations
-
 import json
 import sys
 from typing import Any

@@ -1,7 +1,5 @@
 """Implement `kube32-sim preview`, which shows where pods would be scheduled."""
 
-from __future__ import annotations
-
 import argparse
 import gc
 import json

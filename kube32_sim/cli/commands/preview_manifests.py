@@ -1,7 +1,5 @@
 """Read the input of `kube32-sim preview`, and print its findings."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import re

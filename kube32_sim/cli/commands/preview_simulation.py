@@ -1,7 +1,5 @@
 """Copy the cluster, ask it the question of the command line, and print the answer."""
 
-from __future__ import annotations
-
 import argparse
 from collections import Counter
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Call a simulator from a command, and convert failures to one-line errors."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Coroutine
 from typing import Any, TypeVar

@@ -1,7 +1,5 @@
 """Implement `kube32-sim serve`, which runs a cluster until the process is stopped."""
 
-from __future__ import annotations
-
 import argparse
 import errno
 import gc

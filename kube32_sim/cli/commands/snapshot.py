@@ -1,7 +1,5 @@
 """Implement `kube32-sim snapshot`, which saves and loads cluster state."""
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import sys

@@ -1,7 +1,5 @@
 """Implement `kube32-sim why`, which prints an object's problems and then the causes of its state, oldest first."""
 
-from __future__ import annotations
-
 import argparse
 from collections import Counter
 

@@ -1,7 +1,5 @@
 """Stand in for kube-apiserver: translate its flags to `ServeOptions`, and run a cluster."""
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Sequence

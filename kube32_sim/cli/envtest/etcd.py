@@ -3,8 +3,6 @@
 The API server keeps its objects in that directory, so they last exactly as long as they would in etcd.
 """
 
-from __future__ import annotations
-
 import json
 import signal
 import socket

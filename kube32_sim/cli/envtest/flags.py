@@ -1,7 +1,5 @@
 """Parse the command line of a Go program without knowing all of its flags."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from kube32_sim.apimachinery.output.terminal import print_stderr

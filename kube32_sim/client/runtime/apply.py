@@ -1,7 +1,5 @@
 """Apply a controller's actions as API calls."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import replace
 from typing import Any, Protocol

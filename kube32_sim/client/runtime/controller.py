@@ -4,8 +4,6 @@
 with the expected ones. An action's `cause` is ignored in comparisons.
 """
 
-from __future__ import annotations
-
 from abc import abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field

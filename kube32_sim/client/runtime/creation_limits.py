@@ -1,7 +1,5 @@
 """Stop a controller that would otherwise create objects without end."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Back off from the keys that a controller fails to reconcile, and log each new error once."""
 
-from __future__ import annotations
-
 import logging
 import re
 

@@ -1,7 +1,5 @@
 """Keep objects sorted into classes, so that a controller can count them without reading those that have not changed."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Hashable, Iterator
 from itertools import count
 from typing import Generic, NamedTuple, TypeVar

@@ -8,8 +8,6 @@ A Lease alone cannot stop a paused leader from writing after its term. Every wri
 term, which the store checks (see `storage.fencing`).
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import math

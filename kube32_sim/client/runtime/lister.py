@@ -1,7 +1,5 @@
 """Give controllers read access to the store and notify them of changes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 from typing import Any, NamedTuple

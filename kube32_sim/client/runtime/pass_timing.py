@@ -1,7 +1,5 @@
 """Decide when a controller's next pass begins, and how long it rests after a slow reconciliation."""
 
-from __future__ import annotations
-
 from math import ceil, floor
 
 from kube32_sim.apimachinery.clock.base import Clock

@@ -4,8 +4,6 @@ A repeated event increments the count of the existing Event object. Events are w
 which they were recorded. While the clock is advanced, the counts of repeated events are `DeferredWrites`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections import OrderedDict

@@ -4,8 +4,6 @@ An attempt to schedule or create a pod depends only on stored objects. While non
 fail in the same way, and would do nothing but repeat the attempt's Events.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from math import floor, inf

@@ -4,8 +4,6 @@ Controllers only compute actions. The runner handles conflicts, deleted objects,
 controller, none of which stops it. An exception other than an API error is reported as a crash.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import nullcontext

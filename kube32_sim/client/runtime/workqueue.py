@@ -1,7 +1,5 @@
 """Hold the keys that a controller has yet to reconcile, and tell when the earliest of them arose."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container, Iterator
 from functools import partial
 from heapq import heapify, heappop, heappush

@@ -4,8 +4,6 @@
 engine for them.
 """
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.mock_defenses.unmocked import IS_LINUX, hide_time_mocks
 
 with hide_time_mocks():  # The first cluster imports this package, possibly in the middle of a test.

@@ -1,7 +1,5 @@
 """Build a `ContainerBehavior` from the keyword arguments of `set_behavior`, and suggest better selectors."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from fnmatch import fnmatchcase

@@ -1,7 +1,5 @@
 """Parse and evaluate the conditions of `wait_for`, which decide as `kubectl wait` and `kubectl rollout status` do."""
 
-from __future__ import annotations
-
 import json
 import re
 import traceback

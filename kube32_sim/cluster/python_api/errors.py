@@ -1,7 +1,5 @@
 """Convert the errors that a caller has caused to the types that the Python API documents."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.util.usage_errors import UsageError
 from kube32_sim.options.errors import OptionError, UnknownOptionError

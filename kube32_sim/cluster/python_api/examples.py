@@ -3,8 +3,6 @@
 A test runs every example.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from kube32_sim.apimachinery.group_resources import NODES

@@ -1,7 +1,5 @@
 """The blocking and the awaitable handle of a cluster, and `Cluster`, which starts one and returns its handle."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import sys

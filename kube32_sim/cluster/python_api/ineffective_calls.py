@@ -3,8 +3,6 @@
 The calls are judged when the test ends, because it may ask about an object before it creates it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from itertools import islice

@@ -1,7 +1,5 @@
 """Name the keyword-only parameters of a method to a caller who has passed too many arguments by position."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Sequence
 from functools import wraps

@@ -4,8 +4,6 @@ They read the variable only at import. A program that sets it later would otherw
 Any other value has no effect on them, as without the simulator.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from functools import cache, wraps

@@ -8,8 +8,6 @@ The expected value determines the comparison:
 - Any other value, such as `mock.ANY`, must equal a field that is present. Booleans never equal numbers.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from numbers import Number

@@ -4,8 +4,6 @@ References use kubectl syntax: `pod/web`, `deploy/web`, `blinkies.example.com/ha
 requests raise `ApiError`, and invalid arguments raise `ValueError`.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """Decide whether a wait is futile, because its object has finished for good."""
 
-from __future__ import annotations
-
 import re
 
 from kube32_sim.apimachinery.group_resources import CHECKPOINTS, NODES

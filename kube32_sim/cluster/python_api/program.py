@@ -1,7 +1,5 @@
 """The handle of a program that runs on the shared clock."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.clock.process import RunningProgram
 from kube32_sim.apimachinery.mock_defenses.unmocked import timedelta
 from kube32_sim.apimachinery.util.usage_errors import UsageError

@@ -1,7 +1,5 @@
 """Run an engine in the background thread, and hold the state that its blocking and its awaitable handle share."""
 
-from __future__ import annotations
-
 import asyncio
 import atexit
 import shutil

@@ -3,8 +3,6 @@
 Such a function counts the object's keys, so `lambda pods: len(pods) >= 3` would be true for a single pod.
 """
 
-from __future__ import annotations
-
 import dis
 import sys
 from collections.abc import Callable, ItemsView, Iterator, Set, ValuesView

@@ -1,7 +1,5 @@
 """Find the calls of the awaitable handle that were never awaited. Python only warns, so such a test would pass."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import sys

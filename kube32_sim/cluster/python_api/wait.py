@@ -1,7 +1,5 @@
 """Wait for `kubectl wait --for` conditions, and explain why a condition is not met."""
 
-from __future__ import annotations
-
 import json
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence

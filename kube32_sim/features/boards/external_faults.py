@@ -1,7 +1,5 @@
 """Apply node faults to kubelets that the simulator does not run, by failing their requests."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 
 import orjson

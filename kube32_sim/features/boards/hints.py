@@ -1,7 +1,5 @@
 """Explain that a pod is too large for a cluster of microcontrollers, and what its size consists of."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 
 from kube32_sim.apimachinery.group_resources import NODES

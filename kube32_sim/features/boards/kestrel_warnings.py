@@ -1,7 +1,5 @@
 """Tell the author of a pod or workload what Kestrel will refuse or ignore."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Tell the author of a kubelet why writing a Lease does not decide whether its node is Ready."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from aiohttp import web

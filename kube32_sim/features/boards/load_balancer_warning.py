@@ -1,7 +1,5 @@
 """Warn about a Service that would wait forever for an external address."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.group_resources import SERVICES
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.resources import ResourceType

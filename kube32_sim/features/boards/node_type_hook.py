@@ -1,7 +1,5 @@
 """Handle the writes of Nodes that describe a simulated node."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 from kube32_controllers.kube32.device.discovery import describe_unused_labels

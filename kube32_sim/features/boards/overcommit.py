@@ -4,8 +4,6 @@ kube32's scheduler treats a board's allocatable memory as free, so a constant va
 A board that declares its memory as constant runs kube32 0.1, so it gets an Event that recommends `--firmware` instead.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable
 from dataclasses import dataclass

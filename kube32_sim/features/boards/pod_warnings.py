@@ -1,7 +1,5 @@
 """Warn about a pod or pod template that will not run on the cluster's boards as its author expects."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from itertools import islice

@@ -1,7 +1,5 @@
 """Keep the zero counts in a workload's status, which kube32 writes and Kubernetes omits."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.group_resources import DAEMONSETS, DEPLOYMENTS, JOBS
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apiserver.registry.write import KindHook, Write

@@ -5,8 +5,6 @@ kubelet therefore counts as alive until its heartbeat timeout has passed in real
 first waits for evidence: the kubelet's next heartbeat, or the end of that real time.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Iterator

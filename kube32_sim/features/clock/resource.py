@@ -1,7 +1,5 @@
 """Serve the cluster's clock as `clocks/cluster` and its `advance` subresource."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
 from typing import TYPE_CHECKING

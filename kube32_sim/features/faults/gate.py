@@ -1,7 +1,5 @@
 """Pass requests to the fault injector only while a scenario is active."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """Inject faults into pods and nodes through any client, by setting the annotation that their kubelets act on."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from kube32_sim.apimachinery.errors import ApiError, not_found

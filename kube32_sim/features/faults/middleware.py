@@ -7,8 +7,6 @@ be inspected and removed.
 Delays use real time. A delayed request holds no in-flight slot, so it does not block other clients.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from contextlib import suppress
 

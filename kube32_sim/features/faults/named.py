@@ -1,7 +1,5 @@
 """Build fault rules from the short names that `api_fault` takes."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.usage_errors import UsageValueError
 from kube32_sim.fault_kinds import API_FAULTS, format_fault_syntax, split_fault

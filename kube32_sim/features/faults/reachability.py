@@ -1,7 +1,5 @@
 """Find fault rules that no request can match, so that a test does not pass without its fault."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple

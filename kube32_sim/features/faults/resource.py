@@ -4,8 +4,6 @@ The scenario is local to this process and is not persisted. Requests are evaluat
 its own random number generator. `middleware` applies the selected faults.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections import Counter, deque
 from collections.abc import Callable, Iterable, Sequence

@@ -1,7 +1,5 @@
 """Parse and validate fault scenarios, and match requests against their rules."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Disrupt established watches, followed logs, and exec, attach and portforward sessions."""
 
-from __future__ import annotations
-
 import asyncio
 import struct
 from collections import deque

@@ -1,7 +1,5 @@
 """Decide how a command that the server advises names its cluster, which depends on who will read it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from hmac import compare_digest
 from pathlib import Path

@@ -4,8 +4,6 @@ Someone who is used to mocks may fake a failure in that way. The test could then
 the failure. A wrong warning would be worse than none, so only the fields that are certain to be overwritten count.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container
 
 from kube32_controllers.common.job import find_finished_condition, is_managed

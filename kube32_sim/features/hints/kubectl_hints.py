@@ -4,8 +4,6 @@ kubectl names its command in a request header. That tells `rollout history` from
 request and needs no warning. Helm is recognized by its User-Agent. The responses to other clients are unchanged.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from math import ceil
 

@@ -3,8 +3,6 @@
 Logs exist only in the memory of the server that ran the kubelet, so they would otherwise just look empty.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from aiohttp import web

@@ -1,7 +1,5 @@
 """Keep the Events that the server has expired or dropped, so that a test can show that something never happened."""
 
-from __future__ import annotations
-
 from collections import deque
 from typing import NamedTuple
 

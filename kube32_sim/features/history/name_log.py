@@ -1,7 +1,5 @@
 """Remember the names that a cluster has seen, to tell a misspelled name from that of an object which is gone."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.group_resources import EVENTS, NAMESPACES
 from kube32_sim.apimachinery.types import GroupResource
 from kube32_sim.storage.interface import Store

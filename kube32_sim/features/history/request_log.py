@@ -3,8 +3,6 @@
 The log includes reads, and requests that were rejected before they reached the registry.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterable, Iterator

@@ -1,7 +1,5 @@
 """Advance the clock, and pause it while other programs react to what has changed."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable
 from contextlib import ExitStack, closing

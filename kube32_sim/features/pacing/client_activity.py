@@ -3,8 +3,6 @@
 The dashboard and the simulator's own commands are left out. So are kubelets; see `features/clock/external_kubelets.py`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections import Counter, deque

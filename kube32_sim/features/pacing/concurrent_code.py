@@ -1,7 +1,5 @@
 """Find the threads, tasks and child processes that run beside the code that uses a cluster."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import sys

@@ -3,8 +3,6 @@
 Such a client looks for gaps between renewals, and would otherwise find one on every healthy node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial

@@ -3,8 +3,6 @@
 On Linux, this reads /proc, which is fast and shows whether a thread wants a CPU. Elsewhere, it uses psutil.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

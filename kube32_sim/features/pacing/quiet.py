@@ -1,7 +1,5 @@
 """Wait until external clients, such as an operator under test, have finished reacting."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Decide how fast the clock may move during a wait, so that other programs can follow."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from math import inf
 

@@ -1,7 +1,5 @@
 """Serve SchedulingPreview requests from the server's current state. The copy runs on the server's event loop."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace

@@ -6,8 +6,6 @@ simulation show. A preview does not guess at other risks.
 A check records what it finds, without regard to how much else is printed. `output.warnings` chooses what to show.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from enum import Enum, auto
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Read the bytes of a snapshot or an export, which may be compressed. Only a snapshot may have any size."""
 
-from __future__ import annotations
-
 import gzip
 import re
 import zlib

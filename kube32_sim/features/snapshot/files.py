@@ -1,7 +1,5 @@
 """Write snapshot files, optionally gzip-compressed. `-` means stdout."""
 
-from __future__ import annotations
-
 import gzip
 import os
 import re

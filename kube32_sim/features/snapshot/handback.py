@@ -3,8 +3,6 @@
 Removing the Node's annotations stops the simulated kubelet on whichever replica runs it, and lasts across restarts.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable
 

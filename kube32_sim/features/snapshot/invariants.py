@@ -6,8 +6,6 @@ leave out what does not matter, such as an image. So this module lists the field
 version of Kubernetes requires them too.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """Upload a snapshot to a simulator, split into parts that fit the request size limit."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import Awaitable, Callable, Iterator, Sequence

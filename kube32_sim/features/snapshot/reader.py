@@ -3,8 +3,6 @@
 Lists are flattened. CustomResourceDefinitions are moved to the front so that custom resources can be validated.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass, field

@@ -5,8 +5,6 @@ unrelated, so each of its resources is read at its own. The header states the nu
 whether the file has lost some.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable, Mapping
 from dataclasses import dataclass
 from typing import Protocol

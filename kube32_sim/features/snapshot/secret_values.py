@@ -1,7 +1,5 @@
 """Hide the values of Secrets and keep their keys, for snapshots of real clusters and for a preview's copy."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any

@@ -1,7 +1,5 @@
 """Serve kube32's version, discovery and OpenAPI documents."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

@@ -3,8 +3,6 @@
 `fields.py` says which fields these are. The scheduling and rollout fields are left to `ignored_fields.py`.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple

@@ -13,8 +13,6 @@ An entry stands for everything below it, unless it is a table of its own. The ta
 `metadata` and `status` are not covered.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from enum import Enum, auto
 from typing import Any, NamedTuple, TypeAlias

@@ -1,7 +1,5 @@
 """Reject the requests that real kube32 rejects."""
 
-from __future__ import annotations
-
 from aiohttp import web
 
 from kube32_sim.apimachinery import errors, options

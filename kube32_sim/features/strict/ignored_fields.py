@@ -1,7 +1,5 @@
 """Find the scheduling and rollout settings in a request body that have no effect on kube32."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 

@@ -3,8 +3,6 @@
 A body is examined only after the handler has decoded it, so that a malformed request gets its usual error.
 """
 
-from __future__ import annotations
-
 from aiohttp import hdrs, web
 
 from kube32_sim.apimachinery.errors import ApiError

@@ -1,7 +1,5 @@
 """Apply the limits of a board's object store: its capacity, the number of Events and the size of logs."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.group_resources import EVENTS
 from kube32_sim.apimachinery.meta import get_annotations, get_nested

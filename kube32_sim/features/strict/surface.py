@@ -1,7 +1,5 @@
 """Define the API that kube32 serves and the limits of a control plane on a board with PSRAM."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from itertools import chain
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """Warn about writes that have another effect on a board, because kube32 stores a request's body as it is."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.group_resources import DAEMONSETS, DEPLOYMENTS, NODES, SECRETS
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.resources import ResourceType

@@ -1,7 +1,5 @@
 """Warn about a request that real kube32 would reject or partly ignore, or that takes a Lease for a lock."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """Apply a board's limits, and its handling of selectors, to watches and followed logs."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from contextlib import suppress

@@ -4,8 +4,6 @@ A link is a write, or the scheduling decision made during a create. The chain co
 transitive causes in chronological order.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

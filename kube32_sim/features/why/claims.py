@@ -1,7 +1,5 @@
 """Describe the claims that keep pods from being scheduled. The scheduler's messages do not name them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from kube32_sim.apimachinery.group_resources import CLAIMS, EVENTS, RESOURCE_CLAIMS, RESOURCE_SLICES

@@ -3,8 +3,6 @@
 The diagnosis uses the pod, its node, its Events, its logs and what went wrong with the reports of its status.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 

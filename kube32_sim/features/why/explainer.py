@@ -1,7 +1,5 @@
 """Explain a pod or another object from the journal, falling back to stored objects and Events."""
 
-from __future__ import annotations
-
 import difflib
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice

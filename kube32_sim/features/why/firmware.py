@@ -1,7 +1,5 @@
 """Say what a FirmwareRollout waits for, from the annotations with which a board takes part in it."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.meta import find_condition, get_annotations, get_name
 from kube32_sim.apimachinery.output.terminal import pluralize
 from kube32_sim.apimachinery.types import JsonObject

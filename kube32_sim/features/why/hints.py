@@ -1,7 +1,5 @@
 """Give the hints about pods that `why`, a failed wait and the report of a failed test have in common."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING

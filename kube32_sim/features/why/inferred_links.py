@@ -1,7 +1,5 @@
 """Infer a pod's causal links from the pod and its Events, for the time before the journal begins."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from math import floor, inf

@@ -3,8 +3,6 @@
 The journal holds the newest `MAX_ENTRIES` writes in memory. It is neither persisted nor shared between replicas.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping
 from itertools import islice

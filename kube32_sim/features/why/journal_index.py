@@ -1,7 +1,5 @@
 """Index the journal by object, and find the earlier writes that caused a write."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence

@@ -1,7 +1,5 @@
 """Describe the current state of a workload, Service or node, and what is wrong with it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 
 from kube32_sim.apimachinery.group_resources import NODES, PODS

@@ -1,7 +1,5 @@
 """Find the values in a Node's or Pod's status that the API accepts, but that no controller understands."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from kube32_sim.apimachinery.meta import find_condition, get_conditions, get_nested

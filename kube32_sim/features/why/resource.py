@@ -1,7 +1,5 @@
 """Serve the `explanations` resource."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, format_rfc3339_micro

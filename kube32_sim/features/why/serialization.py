@@ -1,7 +1,5 @@
 """Convert references, pods and causal links to the fields of an Explanation."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Count the ready endpoints of a Service, and say why pods are not among them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from kube32_sim.apimachinery.group_resources import ENDPOINT_SLICES, PODS

@@ -1,7 +1,5 @@
 """Keep for `why` the reason why a status report was refused or partly dropped. Kubelets rarely print the response."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from contextlib import suppress

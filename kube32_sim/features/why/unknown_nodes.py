@@ -1,7 +1,5 @@
 """Explain a node whose Ready condition is Unknown: it is either unreachable, or renews only its Lease."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 

@@ -3,8 +3,6 @@
 Every time comes from the controller or kubelet that will act on it, so a disabled controller predicts nothing.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import cached_property

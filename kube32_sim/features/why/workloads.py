@@ -1,7 +1,5 @@
 """Say what a rollout is waiting for, and why a DaemonSet has no nodes."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 

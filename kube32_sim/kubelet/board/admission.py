@@ -3,8 +3,6 @@
 `BoardLedger.check` has the rules for memory and the SD card, and `firewall.py` has those for pins and buses.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 

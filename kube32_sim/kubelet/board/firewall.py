@@ -4,8 +4,6 @@ The exception is an I2C bus, which any number of pods can share if each requests
 `hardware.kube32.io/*` permissions are always granted, except for the SD card. Unknown resources are ignored.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence

@@ -3,8 +3,6 @@
 The current step is stored in the Node. Its deadlines are not, so the step starts again when the simulator restarts.
 """
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.meta import get_annotations, get_conditions
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import kube32

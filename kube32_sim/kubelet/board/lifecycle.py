@@ -4,8 +4,6 @@ Only the first container runs, probes are not executed, and a deleted pod gets n
 a backoff, and then for the pod to be admitted again.
 """
 
-from __future__ import annotations
-
 from math import inf
 
 from kube32_sim.apimachinery.types import JsonObject

@@ -1,7 +1,5 @@
 """Load a pod's Wasm module as a board does, to find the errors that `--strict` reports. No module is executed."""
 
-from __future__ import annotations
-
 from base64 import b64decode
 
 from kube32_sim.apimachinery.types import JsonObject

@@ -1,7 +1,5 @@
 """Build the Node of a board, as kube32's kubelet reports it."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Mapping
 

@@ -1,7 +1,5 @@
 """The `Platform` of boards. The rules themselves are in the other modules of this package."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from kube32_sim.apimachinery.types import JsonObject

@@ -1,7 +1,5 @@
 """Rebuild the state of a pod on a board from its status. All functions are pure."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import list_all_container_statuses

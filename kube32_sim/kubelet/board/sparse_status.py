@@ -3,8 +3,6 @@
 Follows `src/kubelet/kubelet.cpp` of kube32, whose baseline and release 0.1.0 write the same fields.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_nested

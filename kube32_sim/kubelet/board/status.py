@@ -1,7 +1,5 @@
 """Generate the status of a pod on a board, as kube32's kubelet does."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.kubelet.pods.status import (
     build_addresses,

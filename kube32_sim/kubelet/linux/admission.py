@@ -3,8 +3,6 @@
 The rules are in `eviction.check_node_condition`, the node's ledger (`predicates.py`) and `start_checks/`.
 """
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.meta import get_annotations, get_labels
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.validation.annotations import MIRROR_POD_ANNOTATION

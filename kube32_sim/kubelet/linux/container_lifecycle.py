@@ -1,7 +1,5 @@
 """Model one container on a Linux node, as the upstream kubelet runs it: pull, start, probe, stop and restart."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from math import inf
 

@@ -3,8 +3,6 @@
 This module decides when. `eviction.py` has the rules for which pod is ended, and with what message.
 """
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_critical
 from kube32_sim.apis.sim.annotations import FAULT, NodeFault

@@ -3,8 +3,6 @@
 Pressure is injected instead of measured, so it lasts until the fault is removed, however many pods are evicted.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import Literal
 

@@ -1,7 +1,5 @@
 """Pull a container's image as the upstream kubelet's image manager does. All functions are pure."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from functools import lru_cache

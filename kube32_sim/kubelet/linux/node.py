@@ -1,7 +1,5 @@
 """Build the Node of a Linux machine, as the upstream kubelet reports it."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Mapping
 

@@ -1,7 +1,5 @@
 """The `Platform` of Linux nodes. The rules themselves are in the other modules of this package."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_finished

@@ -8,8 +8,6 @@ The upstream kubelet publishes a status each time that it notices a change, and 
 returns such intermediate states as checkpoints, so that clients see them even if no simulated time passes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from math import inf
 from operator import is_not

@@ -3,8 +3,6 @@
 These checks matter for pods that bypass the scheduler by setting `spec.nodeName`.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from fnmatch import fnmatchcase
 

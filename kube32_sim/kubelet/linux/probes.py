@@ -4,8 +4,6 @@ A probe is due every `periodSeconds`, starting `initialDelaySeconds` after its c
 answer could change something, so a healthy pod needs no timers.
 """
 
-from __future__ import annotations
-
 from math import floor
 
 from kube32_sim.apimachinery.types import JsonObject

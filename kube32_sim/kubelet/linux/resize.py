@@ -3,8 +3,6 @@
 The resources that a container has now are those in its status, so a pending resize survives a restart.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator
 

@@ -1,7 +1,5 @@
 """Rebuild the state of a pod on a Linux node from its status. All functions are pure."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_finished
 from kube32_sim.kubelet.linux.images import build_image_status

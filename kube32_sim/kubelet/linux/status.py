@@ -1,7 +1,5 @@
 """Generate the status of a pod on a Linux node, as the upstream kubelet does."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.resources import compute_pod_total
 from kube32_sim.kubelet.linux.images import build_image_status

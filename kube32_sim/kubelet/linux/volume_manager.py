@@ -1,7 +1,5 @@
 """Coordinate a Linux node's attachable volumes with the attach/detach controller, through the Node's status."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from kube32_sim.apimachinery.types import JsonObject

@@ -5,8 +5,6 @@ Names such as `esp32-s3-0` map to a separate range for each node type. Other nam
 their ranges can collide.
 """
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Container
 

@@ -5,8 +5,6 @@ idle: both classes are `SkippableWork`. Anything unusual, such as a changed obje
 request in a task.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from math import inf

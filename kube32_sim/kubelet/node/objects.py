@@ -1,7 +1,5 @@
 """Build a kubelet's Node, node status and Lease. `linux/node.py` and `board/node.py` supply what differs."""
 
-from __future__ import annotations
-
 import hashlib
 from abc import ABC, abstractmethod
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Register a Node, renew its Lease, report its status and watch it for changes."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable
 from contextlib import suppress

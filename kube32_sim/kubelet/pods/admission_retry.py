@@ -4,8 +4,6 @@ An admission attempt depends only on stored objects. While none of them changes,
 After the next write, the retries continue at their original times.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from math import inf

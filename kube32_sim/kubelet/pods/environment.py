@@ -1,7 +1,5 @@
 """Check that the ConfigMaps, Secrets and keys that a pod's variables refer to exist, and that they can be expanded."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from kube32_sim.apimachinery.errors import ApiError

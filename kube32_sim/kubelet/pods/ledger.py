@@ -3,8 +3,6 @@
 Kubelets and `preview` share this code. `linux/predicates.py` and `board/admission.py` extend it with their own rules.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from kube32_sim.apimachinery.quantity import parse_amount

@@ -1,7 +1,5 @@
 """Decide whether a pod starts without a ConfigMap or Secret that a program which is not run might have created."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import get_annotations, get_nested

@@ -1,7 +1,5 @@
 """Decide whether and when a container that has exited starts again."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.kubelet.runtime.interface import ContainerKind
 from kube32_sim.kubelet.state.pod import ContainerState, PodLifecycleEvent, PodState, TerminatedState, format_pod

@@ -3,8 +3,6 @@
 Only kubelet-owned fields change. Other conditions, such as readiness gates, are preserved.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import lru_cache
 from operator import itemgetter

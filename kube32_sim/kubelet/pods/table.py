@@ -1,7 +1,5 @@
 """Track the pods of one node, and the resources and addresses that they hold."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from itertools import count
 

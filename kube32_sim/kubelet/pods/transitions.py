@@ -1,7 +1,5 @@
 """The transitions of a pod's state that are the same on every kind of node. All functions are pure."""
 
-from __future__ import annotations
-
 from kube32_sim.kubelet.runtime.interface import AttemptPlan
 from kube32_sim.kubelet.state.pod import AdvanceResult, PodLifecycleEvent, PodState
 from kube32_sim.kubelet.state.rejection import (

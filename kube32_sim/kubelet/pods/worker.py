@@ -1,7 +1,5 @@
 """Connect a pod's entry in the kubelet's state with its containers."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.annotations import validate_sim_annotations
 from kube32_sim.kubelet.runtime import unsimulated

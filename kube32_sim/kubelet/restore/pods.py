@@ -1,7 +1,5 @@
 """Read a pod's `PodState` from its status. `linux/restore.py` and `board/restore.py` add their own rules."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Find the probes that failed before a restart, so that losing a container's state does not make it ready."""
 
-from __future__ import annotations
-
 from kube32_sim.kubelet.runtime import commands, sources
 from kube32_sim.kubelet.runtime.interface import ProbeKind
 from kube32_sim.kubelet.runtime.pod_runtime import PodRuntime

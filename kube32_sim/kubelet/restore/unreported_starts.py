@@ -1,7 +1,5 @@
 """Find the containers that an earlier kubelet started but did not report, because it waited for a postStart hook."""
 
-from __future__ import annotations
-
 from copy import deepcopy
 
 from kube32_sim.apimachinery.types import JsonObject

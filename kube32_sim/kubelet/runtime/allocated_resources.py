@@ -1,7 +1,5 @@
 """Read the resources that a pod's containers have now, which differ from its spec while a resize is pending."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
 

@@ -1,7 +1,5 @@
 """Run one attempt of a container: its program, its probes and its lifecycle hooks."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Coroutine, Sequence
 from typing import TYPE_CHECKING, Protocol

@@ -1,7 +1,5 @@
 """Hold a cluster's ContainerBehaviors, and find the one that applies to a container."""
 
-from __future__ import annotations
-
 import glob
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """Store a kubelet's pods as JSON between syncs, to save memory."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Find a container's command, and decide from the manifest alone whether the shell should try to run it."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Sequence

@@ -4,8 +4,6 @@ The ID is in the pod's status, so a kubelet that resumes the pod after a restart
 ContainerBehavior the attempt follows. A behavior that was created later must not apply to it.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 import zlib

@@ -1,7 +1,5 @@
 """Answer `exec`, `attach` and `portforward` for the pods of a cluster's own kubelets."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import shlex

@@ -1,7 +1,5 @@
 """Answer `exec` requests with Python functions that a test has registered."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import threading

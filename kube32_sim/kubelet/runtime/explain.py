@@ -1,7 +1,5 @@
 """Explain which sources decide what a pod's containers do."""
 
-from __future__ import annotations
-
 from math import inf
 from typing import Literal, NamedTuple
 

@@ -4,8 +4,6 @@ The lifecycle only asks questions through `RuntimeView`. It returns the attempts
 stays a pure function of the pod, its previous state and these answers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from math import inf
 from typing import Literal, NamedTuple, Protocol

@@ -1,7 +1,5 @@
 """Find a pod's Job, and number the attempts of its containers across the Job's pods."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import JOBS, PODS, Client

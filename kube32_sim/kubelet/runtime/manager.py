@@ -1,7 +1,5 @@
 """The container runtime that all kubelets of a cluster or process share."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from math import inf
 from typing import TYPE_CHECKING, Literal

@@ -4,8 +4,6 @@ A real kubelet syncs each pod periodically. To keep an idle cluster free of time
 an object changes, each pod that mounts it keeps the previous version until the time of its next sync.
 """
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Iterator, Mapping
 from typing import Literal, NamedTuple

@@ -1,7 +1,5 @@
 """A pod's host name, and the files with which a kubelet configures name resolution."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.meta import get_name

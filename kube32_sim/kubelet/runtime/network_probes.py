@@ -1,7 +1,5 @@
 """Answer the HTTP, TCP and gRPC probes that are certain to fail, without sending them. All functions are pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from kube32_sim.apimachinery.types import JsonObject

@@ -1,7 +1,5 @@
 """Read what a pod's variables and volumes refer to."""
 
-from __future__ import annotations
-
 import base64
 import json
 import re

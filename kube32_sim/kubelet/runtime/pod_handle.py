@@ -1,7 +1,5 @@
 """The view of a pod that its containers' programs need."""
 
-from __future__ import annotations
-
 from typing import Protocol
 
 from kube32_sim.apimachinery.clock.base import Clock

@@ -1,7 +1,5 @@
 """Track the containers of one pod, and connect the lifecycle to their sources of behavior."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from math import inf
 from typing import TYPE_CHECKING, NamedTuple, Protocol, get_args

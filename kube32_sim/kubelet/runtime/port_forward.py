@@ -1,7 +1,5 @@
 """Carry one forwarded connection to a pod: to its local program, or else to the `http` replies of its behaviors."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The interface between a container and its program, which `scripts/program.py` and `local/program.py` implement."""
 
-from __future__ import annotations
-
 from typing import NamedTuple, Protocol
 
 from kube32_sim.apimachinery.remote_command import ProcessStreams

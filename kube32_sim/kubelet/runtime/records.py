@@ -1,7 +1,5 @@
 """What the runtime knows about a pod beyond its status. A restart loses it."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from math import inf

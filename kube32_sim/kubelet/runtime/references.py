@@ -5,8 +5,6 @@ manifest could expand to any size. A kubelet refuses to start such a container. 
 too, because a ConfigMap can grow after that check.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping, Sequence
 

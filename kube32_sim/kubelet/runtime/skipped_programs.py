@@ -1,7 +1,5 @@
 """Remember which programs are not run, in order to explain why an object that they might create never appears."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import cache
 from typing import Protocol

@@ -4,8 +4,6 @@ The sources are the pod's annotations, a local program, a ContainerBehavior, the
 that order (see docs/reference/containers.md).
 """
 
-from __future__ import annotations
-
 from math import inf
 from typing import Literal, NamedTuple, TypeVar, get_args
 

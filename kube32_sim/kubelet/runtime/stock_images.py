@@ -1,7 +1,5 @@
 """What is known about the official busybox, alpine, bash, debian and ubuntu images. It holds for their current tags."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Literal, NamedTuple

@@ -1,7 +1,5 @@
 """Order a kubelet's timers after those of its scripts."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.clock.timers import Callback
 

@@ -3,8 +3,6 @@
 docs/reference/containers.md summarizes the rules in a table.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from math import inf
 from typing import NamedTuple, get_args

@@ -1,7 +1,5 @@
 """Derive the resource usage of simulated nodes and their pods from annotations, behaviors and requests."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 
 from kube32_sim.apimachinery import quantity

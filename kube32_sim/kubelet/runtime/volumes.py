@@ -3,8 +3,6 @@
 Most clusters never run a script, so nothing here needs the shell until one mounts a volume.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Literal, NamedTuple
 

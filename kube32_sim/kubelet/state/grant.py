@@ -1,7 +1,5 @@
 """The resources that a pod holds on its node."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, NamedTuple
 

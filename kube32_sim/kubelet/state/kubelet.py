@@ -1,7 +1,5 @@
 """The root of a kubelet's state, and its entry for each pod."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from math import inf

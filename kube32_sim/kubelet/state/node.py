@@ -1,7 +1,5 @@
 """What a kubelet knows about its Node, its heartbeats, its power and its firmware."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from math import inf

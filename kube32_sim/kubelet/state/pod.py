@@ -1,7 +1,5 @@
 """Where a pod and its containers are in their lifecycle. These types are immutable, and times are Unix timestamps."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import NamedTuple
 

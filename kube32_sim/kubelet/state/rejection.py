@@ -1,7 +1,5 @@
 """The reasons for which a kubelet refuses to start a pod, for now or for good."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 BUS_IN_USE = "BusInUse"

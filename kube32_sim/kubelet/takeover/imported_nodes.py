@@ -5,8 +5,6 @@ the node has no pods. In the second case, the Node keeps its labels, addresses a
 `status.allocatable` is constant unless it is a kube32 board.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 

@@ -4,8 +4,6 @@ The runs-as annotation selects the type of a new Node. Its kubelet records that 
 `providerID`, and from then on the annotation has no effect, just as editing a Node cannot change a real board.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from kube32_sim.apimachinery.group_resources import NODES

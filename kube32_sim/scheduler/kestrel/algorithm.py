@@ -10,8 +10,6 @@ Pods are filtered by their requests, with four exceptions for the pins and memor
 The exceptions for memory apply only to simulated boards.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import lru_cache
 

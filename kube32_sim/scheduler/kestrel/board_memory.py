@@ -4,8 +4,6 @@ The cache subtracts the charge of every assigned pod. `BoardMemory` corrects the
 that waits on a board takes nothing while it is too large to start there, or lacks a ConfigMap or Secret.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from math import inf
 

@@ -1,7 +1,5 @@
 """Read Nodes and Pods into the scheduler cache."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from functools import partial

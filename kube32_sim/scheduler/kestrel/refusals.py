@@ -1,7 +1,5 @@
 """Find why Kestrel refuses a pod in a cluster. Both the scheduler and the warnings about a new pod ask this module."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator
 
 from kube32_sim.kestrel.filters import REASON_NODE_SELECTOR, find_untolerated_taint, selector_matches

@@ -1,7 +1,5 @@
 """Schedule pods as kube32 does."""
 
-from __future__ import annotations
-
 from kube32_sim.options import BASELINE, Firmware
 from kube32_sim.scheduler.kube32.model import build_model
 from kube32_sim.scheduler.policy_algorithm import PolicyAlgorithm

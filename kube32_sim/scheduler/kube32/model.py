@@ -1,7 +1,5 @@
 """Convert Nodes and Pods to the amounts of memory, GPIO pins and peripherals that kube32 schedules by."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import replace
 from functools import lru_cache, partial

@@ -3,8 +3,6 @@
 The plugins evaluate all nodes at once, as NumPy arrays. They are imported when the first pod is scheduled.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import replace
 from functools import cached_property

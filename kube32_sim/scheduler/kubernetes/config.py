@@ -1,7 +1,5 @@
 """Read a KubeSchedulerConfiguration with the defaults and validation of kube-scheduler 1.34."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from kube32_sim.apimachinery.types import JsonObject

@@ -1,7 +1,5 @@
 """Validate the `pluginConfig` arguments of a KubeSchedulerConfiguration, and apply them to a profile."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import pairwise
 

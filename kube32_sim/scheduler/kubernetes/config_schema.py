@@ -3,8 +3,6 @@
 A schema is a type, a list with the schema of its items, or a dict with the schemas of an object's fields.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 EXTENSION_POINTS = (

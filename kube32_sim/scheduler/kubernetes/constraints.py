@@ -1,7 +1,5 @@
 """Parse node selectors, pod affinity terms and spread constraints into hashable records."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """Run scheduling cycles on a snapshot, and convert their arrays to results by node name."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 from functools import cached_property

@@ -1,7 +1,5 @@
 """Convert Nodes and Pods to the records that the `kubernetes` plugins evaluate."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """Run the filter and score plugins that a pod's profile enables, in kube-scheduler's order."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The DefaultPreemption plugin: find the node on which evicting lower-priority pods does the least harm."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 from typing import NamedTuple

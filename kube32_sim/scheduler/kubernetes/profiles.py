@@ -1,7 +1,5 @@
 """List kube-scheduler's plugins, and define the settings of one of its profiles. `config.py` reads them from a file."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Literal, NamedTuple

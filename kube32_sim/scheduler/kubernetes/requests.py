@@ -1,7 +1,5 @@
 """Compute resource amounts as kube-scheduler does: CPU in millicores and everything else in whole units."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 

@@ -5,8 +5,6 @@ caches the array, keyed by the function and its arguments. Later calls recompute
 The functions must be pure, and callers must not modify the arrays.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Hashable
 from dataclasses import dataclass, field, replace

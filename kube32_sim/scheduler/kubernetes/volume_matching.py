@@ -1,7 +1,5 @@
 """Match PersistentVolumes to claims, for the scheduler and the volume binder."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from kube32_sim.apimachinery.meta import get_annotations, get_labels

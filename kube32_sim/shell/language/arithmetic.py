@@ -1,7 +1,5 @@
 """Evaluate arithmetic expressions with 64-bit integers."""
 
-from __future__ import annotations
-
 import operator
 import string
 from collections.abc import Callable

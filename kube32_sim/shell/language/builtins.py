@@ -1,7 +1,5 @@
 """The built-in commands, except for declarations and `read`. Each takes the arguments after its name."""
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Awaitable, Callable
 from functools import partial

@@ -1,7 +1,5 @@
 """Evaluate `[[ ... ]]`."""
 
-from __future__ import annotations
-
 from kube32_sim.shell import regex
 from kube32_sim.shell.errors import quote, unsupported
 from kube32_sim.shell.language import arithmetic, fields

@@ -1,7 +1,5 @@
 """Assignments, and the built-in commands that declare variables."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Sequence
 

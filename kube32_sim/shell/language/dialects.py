@@ -1,7 +1,5 @@
 """Decide what to do where shells differ."""
 
-from __future__ import annotations
-
 from typing import NamedTuple, TypeVar
 
 from kube32_sim.shell.errors import NotSimulated, UnknownFailure, unsupported

@@ -1,7 +1,5 @@
 """Run the commands of a syntax tree."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress

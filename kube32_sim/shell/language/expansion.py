@@ -1,7 +1,5 @@
 """Expand words: tildes, parameters, substitutions and arithmetic."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from kube32_sim.shell.errors import NotSimulated, quote, unsupported

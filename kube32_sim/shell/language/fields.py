@@ -1,7 +1,5 @@
 """Turn a word into several: brace expansion, field splitting and pathname expansion."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Iterator, Sequence
 from typing import Literal, NamedTuple

@@ -1,7 +1,5 @@
 """The programs `sh`, `ash`, `dash` and `bash`, including their interactive mode."""
 
-from __future__ import annotations
-
 import errno
 
 from kube32_sim.shell.errors import NotSimulated, unsupported

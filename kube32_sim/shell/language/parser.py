@@ -1,7 +1,5 @@
 """Parse commands, one line at a time, as shells do."""
 
-from __future__ import annotations
-
 import string
 from dataclasses import replace
 from typing import NamedTuple

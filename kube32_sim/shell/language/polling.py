@@ -4,8 +4,6 @@
 next one does the same unless a Service or a file changes. So the loop sleeps until then, and resumes on its usual beat.
 """
 
-from __future__ import annotations
-
 from math import inf
 
 from kube32_sim.shell.language.state import Shell

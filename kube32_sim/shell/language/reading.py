@@ -1,7 +1,5 @@
 """The built-in command `read`."""
 
-from __future__ import annotations
-
 from math import inf
 
 from kube32_sim.shell.errors import quote, unsupported

@@ -1,7 +1,5 @@
 """Apply and undo redirections."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import nullcontext
 from typing import Literal

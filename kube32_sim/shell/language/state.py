@@ -1,7 +1,5 @@
 """The state of a shell process, which expansions and built-in commands use."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
 

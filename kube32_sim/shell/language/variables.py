@@ -1,7 +1,5 @@
 """A shell's variables, with their attributes and local scopes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Parse words: quotes, parameters and substitutions."""
 
-from __future__ import annotations
-
 import string
 from abc import ABC, abstractmethod
 from collections.abc import Iterator

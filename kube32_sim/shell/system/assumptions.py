@@ -1,7 +1,5 @@
 """What a script takes for granted about an unknown image, so that it can continue."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from kube32_sim.shell.errors import NotSimulated

@@ -1,7 +1,5 @@
 """What the sessions of one container share."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Protocol
 

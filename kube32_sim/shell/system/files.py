@@ -1,7 +1,5 @@
 """The system calls for files."""
 
-from __future__ import annotations
-
 import errno
 import functools
 from collections.abc import Callable, Coroutine

@@ -1,7 +1,5 @@
 """What is known about a container's image and user."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Literal, NamedTuple
 

@@ -1,7 +1,5 @@
 """Limits on steps and bytes. A step is about as much work as a simple command. No limit depends on real time."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from kube32_sim.shell.errors import NotSimulated

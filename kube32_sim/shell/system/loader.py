@@ -1,7 +1,5 @@
 """Find programs and scripts, and execute them."""
 
-from __future__ import annotations
-
 import errno
 import posixpath
 from collections.abc import Sequence

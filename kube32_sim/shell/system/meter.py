@@ -1,7 +1,5 @@
 """Count a session's steps and memory."""
 
-from __future__ import annotations
-
 import types
 from collections.abc import Generator
 

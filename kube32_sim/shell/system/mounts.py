@@ -1,7 +1,5 @@
 """Resolve a container's paths through its mounts and symbolic links."""
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Iterable
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """What a container's clients can know about the cluster's network. No packet is sent."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import NamedTuple, Protocol
 

@@ -1,7 +1,5 @@
 """Linux's permission checks, for users and owners that may be unknown."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from kube32_sim.shell.errors import NotSimulated

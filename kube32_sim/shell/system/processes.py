@@ -1,7 +1,5 @@
 """The processes of one session, which are coroutines that resume in a fixed order."""
 
-from __future__ import annotations
-
 import errno
 import hashlib
 from collections import deque

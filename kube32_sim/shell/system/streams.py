@@ -1,7 +1,5 @@
 """What file descriptors refer to: pipes, files and devices."""
 
-from __future__ import annotations
-
 import errno
 import types
 from collections import deque

@@ -1,7 +1,5 @@
 """A session's standard streams, and the line discipline of its terminal."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from kube32_sim.shell.system.limits import BUFFER_BYTES, exceeded

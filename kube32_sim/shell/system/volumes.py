@@ -1,7 +1,5 @@
 """Trees of files, in which a path is present, absent or unknown."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Literal, NamedTuple

@@ -1,7 +1,5 @@
 """The one use of awk that scripts commonly need: printing fields, as in `awk -F: '{print $1, $NF}'`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Literal
 

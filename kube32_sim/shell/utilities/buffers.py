@@ -1,7 +1,5 @@
 """Buffered input and output for utilities."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 
 from kube32_sim.shell.errors import unsupported

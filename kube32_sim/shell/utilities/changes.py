@@ -1,7 +1,5 @@
 """Utilities that create, remove, move and change files."""
 
-from __future__ import annotations
-
 import errno
 import posixpath
 import string

@@ -1,7 +1,5 @@
 """Network clients: BusyBox's `nc -z`, `nslookup` and `wget`, and `curl`. They reach only the cluster's Services."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 from urllib.parse import urlsplit
 

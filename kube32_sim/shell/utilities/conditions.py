@@ -1,7 +1,5 @@
 """Utilities that evaluate an expression: test, expr, true and false."""
 
-from __future__ import annotations
-
 import operator
 from collections.abc import Callable
 from typing import Any

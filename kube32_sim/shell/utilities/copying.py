@@ -1,7 +1,5 @@
 """Utilities that copy, select, count or encode bytes: cat, tee, head, tail, dd, wc, base64 and checksums."""
 
-from __future__ import annotations
-
 import binascii
 import hashlib
 import string

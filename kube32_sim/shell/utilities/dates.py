@@ -1,7 +1,5 @@
 """The utility date, in UTC and the C locale."""
 
-from __future__ import annotations
-
 # A test may have mocked the classes of `datetime`, and the shell cannot import `apimachinery.mock_defenses.unmocked`.
 from _datetime import datetime, timedelta  # type: ignore[import-not-found]
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Utilities that transform lines: cut, sort, uniq and tr."""
 
-from __future__ import annotations
-
 import itertools
 import string
 

@@ -1,7 +1,5 @@
 """The utility grep."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from kube32_sim.shell import regex

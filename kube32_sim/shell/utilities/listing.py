@@ -1,7 +1,5 @@
 """Utilities that describe paths and files: basename, dirname, readlink, ls, stat and find."""
 
-from __future__ import annotations
-
 import posixpath
 import stat as modes
 from collections.abc import Callable

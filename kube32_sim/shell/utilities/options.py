@@ -1,7 +1,5 @@
 """Parse arguments, and decide what to do where BusyBox and GNU differ."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TypeVar
 

@@ -1,7 +1,5 @@
 """Utilities that generate text: echo, printf, seq and yes."""
 
-from __future__ import annotations
-
 import string
 from typing import Literal
 

@@ -1,7 +1,5 @@
 """A subset of sed: the commands `s`, `d`, `p` and `q`, with addresses and ranges."""
 
-from __future__ import annotations
-
 import string
 from dataclasses import dataclass
 from typing import Literal

@@ -1,7 +1,5 @@
 """Utilities for processes, users and the environment."""
 
-from __future__ import annotations
-
 from functools import partial
 from math import inf
 

@@ -1,7 +1,5 @@
 """The utility tar, which is also how `kubectl cp` copies files."""
 
-from __future__ import annotations
-
 import posixpath
 import tarfile
 import zlib

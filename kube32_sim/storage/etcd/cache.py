@@ -4,8 +4,6 @@ This module does no I/O. `load` and `resync` apply a snapshot, and `handle_respo
 `record_commit` applies our own writes ahead of the watch if no earlier revision is missing.
 """
 
-from __future__ import annotations
-
 import asyncio
 import heapq
 import logging

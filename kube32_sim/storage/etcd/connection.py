@@ -3,8 +3,6 @@
 Requests go to one member until it fails. A `StoreUnavailableError` states whether the write may have succeeded.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Find out whether other programs use an etcd. A compaction would discard the history of their keys too."""
 
-from __future__ import annotations
-
 from kube32_sim.storage.etcd import requests
 from kube32_sim.storage.etcd.connection import EtcdConnection
 

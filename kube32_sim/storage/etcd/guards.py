@@ -4,8 +4,6 @@ Each guarded subject has a local lock and a key in etcd. A guarded write checks 
 so if two processes race on the same subject, one of them gets a conflict.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Iterable
 from contextlib import AsyncExitStack, asynccontextmanager

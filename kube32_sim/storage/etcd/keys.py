@@ -12,8 +12,6 @@
 The group "" is stored as `core`. Custom groups cannot collide with it because their names contain a dot.
 """
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.types import GroupResource
 
 FORMAT_VERSION = b"1"

@@ -1,7 +1,5 @@
 """Build etcd gRPC requests and read transaction responses."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Let concurrent reads share one request to etcd."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 

@@ -8,8 +8,6 @@ Rejections and no-op updates return only after etcd has confirmed that the cache
 consistent read, `catch_up` confirms the whole cache.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Mapping, Sequence

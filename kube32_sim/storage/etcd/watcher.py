@@ -3,8 +3,6 @@
 A hung etcd keeps its connections open, so an idle watch is probed with progress requests.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable

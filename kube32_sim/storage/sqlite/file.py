@@ -3,8 +3,6 @@
 To write, call `stage` and then `commit` or `rollback`, from one thread at a time.
 """
 
-from __future__ import annotations
-
 import errno
 import logging
 import os

@@ -5,8 +5,6 @@ event loop, a limited number per iteration, and committed in a worker thread. Af
 are rolled back, and new ones are rejected until a periodic probe succeeds.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import sqlite3

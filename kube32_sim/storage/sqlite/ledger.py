@@ -4,8 +4,6 @@ Compacting an event releases the row of the previous state and, for a deletion, 
 refer to a base row, which is reference-counted.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple

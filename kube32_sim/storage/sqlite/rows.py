@@ -8,8 +8,6 @@ decoding them. It is a JSON list of the kind of write, the group-resource, the k
     H       a heartbeat's base revision, new timestamp, field name, base timestamp and number of occurrences
 """
 
-from __future__ import annotations
-
 from typing import Any
 from zlib import crc32
 

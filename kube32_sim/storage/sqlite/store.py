@@ -3,8 +3,6 @@
 Writes are visible in the process immediately. `wait_until_durable` and durable-only listeners wait for the commit.
 """
 
-from __future__ import annotations
-
 import logging
 import sqlite3
 from collections.abc import Callable, Iterable, Sequence

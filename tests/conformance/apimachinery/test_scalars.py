@@ -1,7 +1,5 @@
 """Send awkward strings and numbers through YAML and JSON in both directions, with kubectl as the judge."""
 
-from __future__ import annotations
-
 import json
 import os
 import random

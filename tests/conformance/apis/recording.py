@@ -1,7 +1,5 @@
 """Read and play the cases that `tools/record_objects.py` records and describes."""
 
-from __future__ import annotations
-
 import lzma
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, closing, contextmanager

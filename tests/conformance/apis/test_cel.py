@@ -1,7 +1,5 @@
 """Compare CEL results, errors and cost limits with those that kube-apiserver reported in `cel_results.yaml`."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

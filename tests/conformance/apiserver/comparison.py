@@ -1,7 +1,5 @@
 """Normalize and compare the responses of two API servers."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """List the accepted differences between kube-apiserver 1.34 and the simulator, which follows 1.36."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass

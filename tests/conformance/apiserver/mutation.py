@@ -1,7 +1,5 @@
 """Generate random edits of objects from their OpenAPI definitions."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ Each case is a random walk. Accepted edits accumulate, and a rejected edit is of
 that the errors name. This reaches valid combinations of fields without a description of the validation rules.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import reduce
 

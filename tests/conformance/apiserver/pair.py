@@ -1,7 +1,5 @@
 """Send the same request to kube-apiserver and to the simulator, and collect the differences."""
 
-from __future__ import annotations
-
 import re
 import ssl
 from collections.abc import Callable, Iterator, Mapping

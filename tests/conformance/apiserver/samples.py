@@ -1,7 +1,5 @@
 """Load valid objects of every stored kind that Kubernetes 1.34 lets clients create."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from pathlib import Path
 

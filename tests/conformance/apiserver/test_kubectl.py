@@ -1,7 +1,5 @@
 """Compare kubectl's exit codes and output with recordings from a real cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

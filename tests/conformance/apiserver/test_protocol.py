@@ -3,8 +3,6 @@
 Set `KUBE32_SIM_API_SEEDS` to a comma-separated list of numbers to generate other requests.
 """
 
-from __future__ import annotations
-
 import os
 from concurrent.futures import ThreadPoolExecutor
 

@@ -1,7 +1,5 @@
 """Replay the cases that match the recording only when RBAC is enabled."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

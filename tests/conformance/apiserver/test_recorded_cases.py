@@ -1,7 +1,5 @@
 """Replay recorded kube-apiserver cases against a server without controllers."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """kube-apiserver treats the replies of webhooks as `tests.support.webhook_replies` expects."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

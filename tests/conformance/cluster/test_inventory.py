@@ -1,7 +1,5 @@
 """Every controller and admission plugin that the real programs name is either simulated or listed as unsimulated."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 

@@ -1,7 +1,5 @@
 """Scenarios for the Job and CronJob controllers."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from tests.conformance.controllers.lockstep import Lockstep, scenario
 from tests.support.objects import job, pod, pod_template

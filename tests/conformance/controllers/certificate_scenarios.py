@@ -1,7 +1,5 @@
 """Scenarios for the controllers that approve and sign CertificateSigningRequests."""
 
-from __future__ import annotations
-
 from kube32_sim.apis.certificates import KUBELET_CLIENT_SIGNER, KUBELET_SERVING_SIGNER
 from tests.conformance.controllers.lockstep import Lockstep, scenario
 from tests.support.certificates import signing_request

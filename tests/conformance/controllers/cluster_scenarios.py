@@ -1,7 +1,5 @@
 """Scenarios for namespaces, garbage collection, quotas, disruption budgets, roles, nodes and autoscalers."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apis.core.node_state import PROVIDER

@@ -1,7 +1,5 @@
 """Scenarios for ResourceClaims. No scheduler runs, so the scenarios allocate the claims themselves."""
 
-from __future__ import annotations
-
 from kube32_sim.apis.resource.pod_claims import FINALIZER
 from tests.conformance.controllers.lockstep import Lockstep, scenario
 from tests.support.objects import pod

@@ -7,8 +7,6 @@ Scenarios share the real cluster, so each has its own namespace. In requests, `$
 names of cluster-scoped objects must start with `$NS-`.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter, defaultdict
 from collections.abc import AsyncIterator, Awaitable, Callable

@@ -1,7 +1,5 @@
 """Reduce objects to the text that must be equal in the simulator and in a real cluster."""
 
-from __future__ import annotations
-
 import base64
 import re
 from collections.abc import Iterable

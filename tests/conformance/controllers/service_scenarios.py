@@ -1,7 +1,5 @@
 """Scenarios for Endpoints, EndpointSlices and topology hints."""
 
-from __future__ import annotations
-
 from tests.conformance.controllers.lockstep import Lockstep, scenario
 from tests.support.objects import container, manifest, node, pod, service
 

@@ -1,7 +1,5 @@
 """Scenarios for volume binding, attachment, expansion, reclaiming and protection."""
 
-from __future__ import annotations
-
 from kube32_controllers.common.util.ownership import build_controller_reference
 
 from tests.conformance.controllers.lockstep import Lockstep, Side, scenario

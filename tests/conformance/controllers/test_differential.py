@@ -4,8 +4,6 @@ Set `KUBE32_SIM_CONTROLLER_SCENARIOS` to a regular expression to run only the sc
 Set `UPDATE_CONTROLLER_RESULTS=1` to record them. The regular suite compares the simulator with that recording.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

@@ -1,7 +1,5 @@
 """Both Event APIs return the same fields for our components' Events as for those of the real control plane."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

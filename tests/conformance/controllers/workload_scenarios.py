@@ -1,7 +1,5 @@
 """Scenarios for the controllers of ReplicaSets, Deployments, StatefulSets and DaemonSets."""
 
-from __future__ import annotations
-
 from tests.conformance.controllers.lockstep import Lockstep, scenario
 from tests.support.objects import (
     claim_manifest,

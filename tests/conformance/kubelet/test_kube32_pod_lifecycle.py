@@ -1,7 +1,5 @@
 """Test kube32's kubelet admission and pod lifecycle, and the rules that Linux nodes share with it."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Extend the random objects with scheduler profiles and with devices and their claims."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from kube32_sim.apimachinery.types import JsonObject

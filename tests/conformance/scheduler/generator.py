@@ -1,7 +1,5 @@
 """Generate random valid objects that exercise every scheduler plugin."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from itertools import count
 from random import Random

@@ -10,8 +10,6 @@
 - `victims`: The sorted keys of the preempted pods.
 """
 
-from __future__ import annotations
-
 import gzip
 from collections.abc import Iterable, Iterator
 from functools import cache

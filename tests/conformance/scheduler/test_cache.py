@@ -1,7 +1,5 @@
 """The cached arrays of the `kubernetes` plugins follow every change, and tolerate unusual pods."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery.meta import get_namespaced_name

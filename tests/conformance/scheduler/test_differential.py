@@ -7,8 +7,6 @@ are created before it starts. The pods use its default profile and three random 
 Set `UPDATE_SCHEDULER_RESULTS=1` to save the cases, which `test_recorded.py` replays in the regular suite.
 """
 
-from __future__ import annotations
-
 import lzma
 import os
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The `kubernetes` plugin set agrees with the recorded decisions of kube-scheduler."""
 
-from __future__ import annotations
-
 import lzma
 from itertools import groupby
 

@@ -1,7 +1,5 @@
 """Volume rules that the recorded cases do not cover."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject

@@ -4,8 +4,6 @@ The arguments are the directory and the name of the shell. Standard input is a J
 standard output has a line with its exit code, a colon and its output in hexadecimal.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Generate short scripts from a grammar in which `<name>` stands for one of the alternatives of a rule."""
 
-from __future__ import annotations
-
 import re
 from random import Random
 

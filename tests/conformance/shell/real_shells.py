@@ -1,7 +1,5 @@
 """Run scripts in real BusyBox, dash and Bash, in a throwaway root directory without a network."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -3,8 +3,6 @@
 Set `UPDATE_SHELL_RESULTS=1` to save the real results, which `test_recorded.py` replays in the regular suite.
 """
 
-from __future__ import annotations
-
 import json
 import lzma
 import os

@@ -1,7 +1,5 @@
 """The simulated shell gives the exit codes and output that `test_real_shells.py` recorded from real shells."""
 
-from __future__ import annotations
-
 import json
 import lzma
 

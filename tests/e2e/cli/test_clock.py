@@ -1,7 +1,5 @@
 """Test the output and exit codes of `kube32-sim clock`."""
 
-from __future__ import annotations
-
 import json
 import os
 import pty

@@ -1,7 +1,5 @@
 """Start the programs of `kube32-sim envtest` in the way that controller-runtime's envtest does."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import socket

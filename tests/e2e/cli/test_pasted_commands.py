@@ -1,7 +1,5 @@
 """Paste the commands that the product advises into a shell whose KUBECONFIG and ~/.kube/config select a decoy."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """Test `kube32-sim snapshot` against a server process."""
 
-from __future__ import annotations
-
 import stat
 import subprocess
 import sys

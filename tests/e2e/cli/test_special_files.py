@@ -1,7 +1,5 @@
 """Test that pipes, devices and symlinks given as file arguments are not replaced and cause no hang."""
 
-from __future__ import annotations
-
 import os
 import stat
 import subprocess

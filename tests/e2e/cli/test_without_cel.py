@@ -1,7 +1,5 @@
 """Test an installation that lacks the CEL library. Whatever needs it must be rejected, and never skipped."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Test that commands print a one-line error if the server is not kube32-sim."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer

@@ -1,7 +1,5 @@
 """Run each test with several kubectl versions: the newest by default, the oldest as a slow test, all in long runs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

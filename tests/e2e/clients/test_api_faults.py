@@ -1,7 +1,5 @@
 """Test that real clients retry, relist and converge when API faults are injected."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import queue

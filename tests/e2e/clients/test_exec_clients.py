@@ -1,7 +1,5 @@
 """Test exec, attach, cp and container logs with kubectl and the Python clients."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Test Helm 3 and Helm 4 with a chart that contains many kinds."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

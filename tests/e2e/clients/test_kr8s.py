@@ -1,7 +1,5 @@
 """Test the kr8s client against the simulator."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import aclosing

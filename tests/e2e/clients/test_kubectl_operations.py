@@ -1,7 +1,5 @@
 """Test workload and node commands with each supported kubectl version."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import contextmanager

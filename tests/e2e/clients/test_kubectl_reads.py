@@ -1,7 +1,5 @@
 """Read-only commands of each kubectl version. Unexpected output on stderr fails the test."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """`kubectl apply --server-side` in each version: field ownership, conflicts and migration."""
 
-from __future__ import annotations
-
 import json
 import re
 

@@ -1,7 +1,5 @@
 """Write commands of each kubectl version: create, apply, diff, patch, edit, replace and delete."""
 
-from __future__ import annotations
-
 import json
 import re
 

@@ -1,7 +1,5 @@
 """Compatibility with the lightkube client."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """Compatibility with the @kubernetes/client-node client."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from pathlib import Path

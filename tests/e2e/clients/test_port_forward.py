@@ -1,7 +1,5 @@
 """Forward ports with kubectl, the official client and kr8s."""
 
-from __future__ import annotations
-
 import http.client
 import random
 import socket

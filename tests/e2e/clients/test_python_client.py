@@ -1,7 +1,5 @@
 """Compatibility with the official Python client, including its dynamic client and informer."""
 
-from __future__ import annotations
-
 import queue
 from collections.abc import Iterator
 

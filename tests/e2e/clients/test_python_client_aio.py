@@ -1,7 +1,5 @@
 """Compatibility with kubernetes_asyncio, and with its counterpart in the official Python client."""
 
-from __future__ import annotations
-
 import asyncio
 from importlib import import_module
 from types import ModuleType

@@ -1,7 +1,5 @@
 """The official Python client, which rejects missing required fields, can read everything that our components write."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path

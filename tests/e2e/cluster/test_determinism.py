@@ -1,7 +1,5 @@
 """Tests that a scenario with a fixed seed produces identical output."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Check in a new interpreter that a plain `Cluster` leaves its process as it has found it."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

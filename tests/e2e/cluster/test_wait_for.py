@@ -1,7 +1,5 @@
 """Test that `wait_for` and the real kubectl reach the same verdicts."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from pathlib import Path

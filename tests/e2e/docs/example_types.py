@@ -4,8 +4,6 @@ The examples are the files in examples/ and the Python blocks of the README and 
 with the interpreter of the environment that has the wheel.
 """
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

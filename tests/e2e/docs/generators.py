@@ -1,7 +1,5 @@
 """Generate the reference pages for the commands and for the simulator's API types, and the tables of fields."""
 
-from __future__ import annotations
-
 import argparse
 import re
 import textwrap

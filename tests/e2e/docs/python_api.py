@@ -1,7 +1,5 @@
 """Generate the Python reference as Markdown from signatures and Google-style docstrings."""
 
-from __future__ import annotations
-
 import ast
 import inspect
 import re

@@ -3,8 +3,6 @@
 The server inherits the script's stderr, so a test would time out if the script left the server running.
 """
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Verify what docs/reference/differences.md says about resources, requests and recordings."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 

@@ -1,7 +1,5 @@
 """Verify the limitations listed in docs/reference/differences.md."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kube32_sim.apis.sim import annotations as sim_annotations

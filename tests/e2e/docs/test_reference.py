@@ -1,7 +1,5 @@
 """Check the generated reference pages and tables against the code."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 

@@ -1,7 +1,5 @@
 """Run the replicas of docs/how-to/server.md on free ports and with fewer nodes."""
 
-from __future__ import annotations
-
 import re
 import shlex
 import signal

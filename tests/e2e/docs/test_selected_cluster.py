@@ -4,8 +4,6 @@ In a reader's fresh terminal, that context is the reader's own cluster. test_wal
 selection, because it sets KUBECONFIG itself.
 """
 
-from __future__ import annotations
-
 import re
 
 import pytest

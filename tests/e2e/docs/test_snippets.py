@@ -1,7 +1,5 @@
 """Check the links, images and code snippets in the documentation."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

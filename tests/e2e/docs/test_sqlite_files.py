@@ -1,7 +1,5 @@
 """Verify the statements about SQLite files in docs/how-to/server.md."""
 
-from __future__ import annotations
-
 import sqlite3
 import stat
 from collections.abc import Callable

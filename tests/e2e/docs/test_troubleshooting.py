@@ -1,7 +1,5 @@
 """Reproduce the messages that docs/troubleshooting.md quotes. test_walkthroughs.py runs the page's commands."""
 
-from __future__ import annotations
-
 import socket
 from pathlib import Path
 

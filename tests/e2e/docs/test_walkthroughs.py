@@ -5,8 +5,6 @@ line starts that script in the background. A Python block whose first line is `#
 test_snippets.py checks the other blocks.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 import subprocess

@@ -1,7 +1,5 @@
 """Run the `kubectl auth` commands against a server with RBAC enabled."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import AbstractContextManager
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Reading and advancing the cluster clock with kubectl."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager

@@ -1,7 +1,5 @@
 """`kubectl drain` with unmanaged pods, disruption budgets and unreachable nodes."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from typing import Any

@@ -1,7 +1,5 @@
 """kubectl against an etcd-backed server, through an etcd outage and a server restart."""
 
-from __future__ import annotations
-
 import os
 import signal
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """`kubectl explain` for all built-in kinds, with OpenAPI v2 and v3."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest

@@ -1,7 +1,5 @@
 """Preempt a pod without a controller with kubectl, under Kestrel."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import yaml

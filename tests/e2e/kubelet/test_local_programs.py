@@ -1,7 +1,5 @@
 """Test what local programs need, cost and leave behind, in a separate Python process."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

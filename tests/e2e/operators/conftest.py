@@ -1,7 +1,5 @@
 """Fixtures for an RBAC-enabled server and an administrator's kubectl."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

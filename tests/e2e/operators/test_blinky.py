@@ -1,7 +1,5 @@
 """Test the example kopf operator: handlers, timer, daemon, finalizer, restarts and peering."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Test leader election and garbage collection with the example controller built on the official client."""
 
-from __future__ import annotations
-
 import json
 import signal
 from collections.abc import Iterator

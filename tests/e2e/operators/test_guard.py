@@ -1,7 +1,5 @@
 """Test the example admission webhooks, both standalone and with kopf."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

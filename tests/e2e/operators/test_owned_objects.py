@@ -1,7 +1,5 @@
 """Test the example policy that lets an operator's Jobs complete."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Test that the example operators refuse a server that is not the simulator."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Test that replicas sharing an etcd agree on types, policies, tokens and allocations."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections import Counter

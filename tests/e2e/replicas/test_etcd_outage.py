@@ -1,7 +1,5 @@
 """Tests for replicas during and after an etcd outage."""
 
-from __future__ import annotations
-
 import os
 import signal
 import socket

@@ -1,7 +1,5 @@
 """Tests that the leader completes CRD operations that another replica started."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from functools import partial

@@ -1,7 +1,5 @@
 """Tests for the Kestrel scheduler profile on etcd, where the server checks each binding again."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

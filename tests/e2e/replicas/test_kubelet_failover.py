@@ -1,7 +1,5 @@
 """Tests for kubelet failover between API server replicas."""
 
-from __future__ import annotations
-
 import signal
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Tests that no work is lost or repeated when the leader is killed, stopped or paused."""
 
-from __future__ import annotations
-
 import signal
 import socket
 from pathlib import Path

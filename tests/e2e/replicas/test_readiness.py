@@ -1,7 +1,5 @@
 """Test that `/readyz` fails while etcd cannot commit, even if nothing is being written."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Iterator
 

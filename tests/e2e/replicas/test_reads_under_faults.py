@@ -1,7 +1,5 @@
 """Write to one replica and read from another, while replicas and etcd members are killed and paused."""
 
-from __future__ import annotations
-
 import signal
 import threading
 from collections.abc import Iterator

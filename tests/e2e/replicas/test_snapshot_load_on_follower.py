@@ -1,7 +1,5 @@
 """Tests that the leader's controllers ignore a partially loaded snapshot."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests for conflicts between a snapshot load and guarded writes on another replica."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

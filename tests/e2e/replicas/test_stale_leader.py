@@ -1,7 +1,5 @@
 """Tests for fencing a leader that has not detected the loss of its lease."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 

@@ -1,7 +1,5 @@
 """End-to-end tests for the SQLite store with a full disk and after a crash."""
 
-from __future__ import annotations
-
 import json
 import resource
 import urllib.request

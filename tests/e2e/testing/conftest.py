@@ -1,7 +1,5 @@
 """Fixtures for writing and running a user's test suite."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Run the recipe in the guide on API errors against a suite with one planted bug for each of its faults."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

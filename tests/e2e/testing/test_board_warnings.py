@@ -1,7 +1,5 @@
 """Test that a warning about real boards reaches the test that deserves it, and that the documented filter hides it."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.documents import Page, blocks

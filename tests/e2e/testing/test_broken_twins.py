@@ -4,8 +4,6 @@ Each twin is a shown program with one mistake. Other tests run the same projects
 Each case starts pytest, so this module is not among the examples that `.ci/run` checks for every change.
 """
 
-from __future__ import annotations
-
 import re
 import shutil
 from collections.abc import Callable

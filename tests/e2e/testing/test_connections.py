@@ -1,7 +1,5 @@
 """Test how the fixture's cluster takes connections in a user's suite."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.plugin import Suite

@@ -1,7 +1,5 @@
 """Test that a mock of `datetime` does not outlast its test in a module that was first imported under it."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

@@ -1,7 +1,5 @@
 """Test that programs that wait in real time work with the fixture's default clock."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support import programs

@@ -1,7 +1,5 @@
 """Run suites under the default settings, while a second simulator plays the cluster in the user's `~/.kube/config`."""
 
-from __future__ import annotations
-
 import sys
 
 import pytest

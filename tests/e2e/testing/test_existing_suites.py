@@ -1,7 +1,5 @@
 """Run the plugin in suites that already have a proxy, gevent or mocks."""
 
-from __future__ import annotations
-
 import os
 from importlib.util import find_spec
 

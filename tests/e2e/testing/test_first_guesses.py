@@ -1,7 +1,5 @@
 """Test the answers to a newcomer's guesses that depend on the process in which pytest runs."""
 
-from __future__ import annotations
-
 from tests.support.plugin import Suite
 
 GUESSES = """

@@ -1,7 +1,5 @@
 """Run test suites of programs that are written for a pod, with and without `kube32_in_cluster`."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.plugin import Suite

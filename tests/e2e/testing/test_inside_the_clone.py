@@ -1,7 +1,5 @@
 """Run a user's tests under the clone's own pytest settings, while a decoy plays the user's real cluster."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -1,7 +1,5 @@
 """Press Ctrl-C in a test that would wait for ever."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.plugin import Suite

@@ -1,7 +1,5 @@
 """Run test suites while a second simulator plays the production cluster in the user's `~/.kube/config`."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from pathlib import Path

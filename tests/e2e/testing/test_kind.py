@@ -1,7 +1,5 @@
 """Run suites that create their own kind clusters with `--kube32-kind`."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

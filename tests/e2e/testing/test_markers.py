@@ -1,7 +1,5 @@
 """Test which marker configures a test's cluster, and the warning about a parameter that cannot configure it."""
 
-from __future__ import annotations
-
 from tests.support.plugin import Suite
 
 INHERITED = """

@@ -1,7 +1,5 @@
 """Run a cluster beside each mock that the testing guide lists, in a test and in an autouse fixture."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.plugin import Suite

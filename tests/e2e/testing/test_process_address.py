@@ -1,7 +1,5 @@
 """Run test suites whose clients are created at import, or cached, and so use the pytest process's address."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.plugin import SETTINGS, Suite

@@ -1,7 +1,5 @@
 """A started program fails its test through its return value, or through an asyncio crash that nothing retrieves."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import pytest

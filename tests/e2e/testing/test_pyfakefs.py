@@ -1,7 +1,5 @@
 """Run the plugin in suites that fake the file system with pyfakefs."""
 
-from __future__ import annotations
-
 import sys
 
 import pytest

@@ -1,7 +1,5 @@
 """Test the pytest plugin's cluster isolation, configuration and cleanup in user test suites."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.fleets import described_node, write_fleet

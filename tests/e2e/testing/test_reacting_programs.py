@@ -1,7 +1,5 @@
 """Test in new processes, where clients are slow to start, that programs react during one advance."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.plugin import Suite

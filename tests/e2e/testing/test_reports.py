@@ -1,7 +1,5 @@
 """Test what the plugin adds to pytest's failure reports and warnings summary."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.plugin import Suite

@@ -4,8 +4,6 @@ Each case is the body of a test in a generated suite. Its cluster has the pod `w
 the empty namespace `shop`.
 """
 
-from __future__ import annotations
-
 import inspect
 import textwrap
 from collections.abc import Sequence

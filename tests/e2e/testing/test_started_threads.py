@@ -3,8 +3,6 @@
 tests/installed/shared_clock has the cases that need no library and no look at pytest's result.
 """
 
-from __future__ import annotations
-
 import sys
 
 import pytest

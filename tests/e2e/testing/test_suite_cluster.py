@@ -1,7 +1,5 @@
 """Run suites that were written for kind with `--kube32-cluster`."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.plugin import Suite

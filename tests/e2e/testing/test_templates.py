@@ -1,7 +1,5 @@
 """Run suites whose `kube32` fixture starts as a copy of `kube32_template`."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Run the examples in the pytest plugin's guides and reference, and check that they cover the API."""
 
-from __future__ import annotations
-
 import re
 import shutil
 from typing import Any

@@ -1,7 +1,5 @@
 """Use the simulator's late imports in tests whose mocks unload every module that was imported under them."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.plugin import Suite

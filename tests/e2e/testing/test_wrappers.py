@@ -1,7 +1,5 @@
 """Run deploy scripts that name `~/.kube/config`, while a second simulator plays the cluster in that file."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Shared browser and server fixtures for the web UI tests."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

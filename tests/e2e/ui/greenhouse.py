@@ -1,7 +1,5 @@
 """Run examples/fleet/fleet.yaml with workloads and failures, for the browser tests and the README's picture."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable, Iterator
 from contextlib import closing, contextmanager

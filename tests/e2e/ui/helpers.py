@@ -1,7 +1,5 @@
 """Build objects for the web UI tests and open the page."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

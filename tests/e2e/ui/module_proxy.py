@@ -1,7 +1,5 @@
 """Call the web UI's modules in Node.js."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from collections.abc import Iterator

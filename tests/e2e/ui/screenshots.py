@@ -1,7 +1,5 @@
 """Regenerate the screenshots in README.md and docs/how-to/why.md with `python -m tests.e2e.ui.screenshots`."""
 
-from __future__ import annotations
-
 import sys
 import tempfile
 from contextlib import closing

@@ -1,7 +1,5 @@
 """Accessibility tests for the web UI."""
 
-from __future__ import annotations
-
 import itertools
 import re
 from pathlib import Path

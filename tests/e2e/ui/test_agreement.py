@@ -1,7 +1,5 @@
 """Test that the dashboard shows what kubectl does, to a user of the whole cluster or of one namespace."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import closing

@@ -1,7 +1,5 @@
 """Browser tests for the detail view and the list of workloads."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from urllib.parse import quote, urlencode
 

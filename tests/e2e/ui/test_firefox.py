@@ -1,7 +1,5 @@
 """Test the dashboard's main jobs in Firefox."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import closing

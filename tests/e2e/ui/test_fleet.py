@@ -1,7 +1,5 @@
 """Browser tests for a fleet: its tiles, Leases, Services, rollouts and totals."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path

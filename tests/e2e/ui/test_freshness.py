@@ -1,7 +1,5 @@
 """Test that the dashboard is either live and right, or says that it is not."""
 
-from __future__ import annotations
-
 import os
 import signal
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Browser tests for a fleet with sensors, in which four boards are off and a firmware rollout is under way."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests for the UI's handling of watch events, disconnects, errors and hostile data."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

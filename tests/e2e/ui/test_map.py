@@ -1,7 +1,5 @@
 """Browser tests for the node map and the detail view in clusters of 2, 60 and 500 nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 

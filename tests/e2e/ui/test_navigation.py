@@ -1,7 +1,5 @@
 """Test that links, clicks and errors leave the user where they expect to be."""
 
-from __future__ import annotations
-
 import pytest
 from selenium.webdriver import ActionChains, Keys
 from selenium.webdriver.common.by import By

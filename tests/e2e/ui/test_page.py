@@ -1,7 +1,5 @@
 """Browser tests for the UI against a real server on a virtual clock."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

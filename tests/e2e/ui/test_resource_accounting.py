@@ -1,7 +1,5 @@
 """Test the web UI's resource accounting by running its modules in Node.js."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

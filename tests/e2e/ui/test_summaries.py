@@ -1,7 +1,5 @@
 """Test how the web UI summarizes workloads, pods and nodes by running its modules in Node.js."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim import Cluster

@@ -1,7 +1,5 @@
 """Send every ordinary form of a file through everything that reads one."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import re

@@ -1,7 +1,5 @@
 """Check that CRDs, webhooks, policies and roles apply immediately after a restart."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from pathlib import Path
 

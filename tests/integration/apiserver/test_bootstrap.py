@@ -1,7 +1,5 @@
 """Test the objects created at startup and their field managers."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Check that bootstrapping after a restart writes only missing or outdated objects."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import AsyncIterator
 from pathlib import Path

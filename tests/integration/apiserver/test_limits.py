@@ -1,7 +1,5 @@
 """Test the flags of `Limits`."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.cli import main

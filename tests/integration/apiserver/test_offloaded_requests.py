@@ -1,7 +1,5 @@
 """Test that expensive requests let others run, and stay atomic when they do."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import threading

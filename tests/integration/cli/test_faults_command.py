@@ -1,7 +1,5 @@
 """Test the output and exit codes of `kube32-sim faults`."""
 
-from __future__ import annotations
-
 import io
 import json
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Test that no part of a user's input is dropped silently."""
 
-from __future__ import annotations
-
 import gzip
 from collections.abc import Callable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Test the output and exit codes of `kube32-sim why`."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from functools import partial

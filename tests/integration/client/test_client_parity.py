@@ -1,7 +1,5 @@
 """Test that the in-process client and the HTTP client behave identically."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from typing import Any

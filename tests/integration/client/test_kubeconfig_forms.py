@@ -1,7 +1,5 @@
 """Test kubeconfigs in the forms that kubectl accepts, by the credentials that reach a server."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import json

@@ -1,7 +1,5 @@
 """Test Lease-based leader election on a virtual clock."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """Test that an exception in a controller, a scheduler or a kubelet is a crash, and that an expected failure is not."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Test the controller table and `--controllers`."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """A copy of a cluster is its template after a restart, with the logs and with its own credentials."""
 
-from __future__ import annotations
-
 import gc
 import weakref
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests that a crash in background work is logged, fails /readyz and is raised to the caller."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import NoReturn

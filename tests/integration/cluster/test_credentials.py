@@ -1,7 +1,5 @@
 """Test a cluster's credentials: they survive a restart, and do not work in a copy, a snapshot or another cluster."""
 
-from __future__ import annotations
-
 import base64
 import ssl
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """Test that a new in-memory cluster does not continue the watches of an earlier one."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Test that kubelets of imported nodes are tied to the leadership term."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

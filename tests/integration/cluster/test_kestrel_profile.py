@@ -1,7 +1,5 @@
 """Test that the profile `kestrel` is `kube32` with Kestrel's scheduler, wherever a profile is selected."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

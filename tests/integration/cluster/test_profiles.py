@@ -1,7 +1,5 @@
 """Test that API rules follow the profile, and that stores, copies and snapshots remember it."""
 
-from __future__ import annotations
-
 import gzip
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Test that the caches of a process save work, and carry no state from one cluster to another."""
 
-from __future__ import annotations
-
 from unittest.mock import Mock
 
 import aiohttp

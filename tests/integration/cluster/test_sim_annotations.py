@@ -1,7 +1,5 @@
 """Test that invalid `sim.kube32.io` annotations are rejected in a write, but tolerated in stored objects."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim import Cluster

@@ -1,7 +1,5 @@
 """Test the summaries that the server adds to objects for the dashboard."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import closing
 

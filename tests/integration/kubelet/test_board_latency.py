@@ -1,7 +1,5 @@
 """A board notices a new or deleted pod only after a delay, which stands for the wait until its next poll."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """What a board does differently from a Linux node: restarts, waits for memory, modules and firmware updates."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 
 import pytest

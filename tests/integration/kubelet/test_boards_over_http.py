@@ -1,7 +1,5 @@
 """Kubelet processes that are killed, stopped, paused or restarted, or that lose their server."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Test the reboots of a node: the periodic ones of the brownout fault, and the one after a power cut."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError

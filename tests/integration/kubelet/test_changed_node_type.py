@@ -1,7 +1,5 @@
 """Test nodes whose type changes across a restart."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

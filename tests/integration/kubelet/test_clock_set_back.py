@@ -1,7 +1,5 @@
 """Test heartbeats and node failure detection when the system clock jumps backward."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The ContainerBehavior type: storage, validation and table columns."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """How ContainerBehaviors select containers, rank against other sources, and last across copies and snapshots."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from typing import Any

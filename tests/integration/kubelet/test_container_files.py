@@ -1,7 +1,5 @@
 """What scripts know about their files and volumes, and who may read and write them."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

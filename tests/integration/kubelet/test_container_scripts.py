@@ -1,7 +1,5 @@
 """Containers whose commands run in the simulated shell."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

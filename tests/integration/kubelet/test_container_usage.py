@@ -1,7 +1,5 @@
 """The CPU and memory usage of containers, as the Metrics API, autoscalers and evictions see it."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError

@@ -1,7 +1,5 @@
 """A container that only runs `sleep` gets its files and processes late, which no client can tell."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from typing import Any
 from unittest.mock import Mock

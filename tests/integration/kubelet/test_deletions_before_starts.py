@@ -1,7 +1,5 @@
 """Before a board rejects a pod, it waits for the deleted pods that hold resources."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

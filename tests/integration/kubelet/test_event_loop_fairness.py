@@ -1,7 +1,5 @@
 """Test that kubelets with many pods to sync do not starve the event loop."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

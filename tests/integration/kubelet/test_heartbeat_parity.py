@@ -1,7 +1,5 @@
 """Test with random scenarios that `HeartbeatWriter` is equivalent to regular heartbeat writes."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Awaitable, Callable

@@ -1,7 +1,5 @@
 """Test how pods share an I2C bus. The devices are those of kube32's own tests, behind a multiplexer on a cardputer."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.client import NODES

@@ -1,7 +1,5 @@
 """What scripts know about stock images, and the Events for what they assume about other images."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject

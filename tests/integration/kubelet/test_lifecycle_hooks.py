@@ -1,7 +1,5 @@
 """The postStart and preStop hooks of containers on Linux nodes."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject

@@ -1,7 +1,5 @@
 """Upstream's kubelet behavior on Linux nodes: images, init containers, probes, termination, resizes and addresses."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

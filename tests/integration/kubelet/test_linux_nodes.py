@@ -1,7 +1,5 @@
 """Test Linux nodes, alone and in clusters that also have boards."""
 
-from __future__ import annotations
-
 import gc
 import ipaddress
 from typing import Any

@@ -1,7 +1,5 @@
 """Pod faults, node pressure, graceful shutdown, storage limits and `runAsNonRoot`."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError

@@ -1,7 +1,5 @@
 """Test kubelet admission in a full cluster, where controllers replace rejected pods."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Test that a pause of the simulator expires the leases of failed in-process nodes only."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apis.core.node_state import is_node_ready

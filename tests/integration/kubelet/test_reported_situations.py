@@ -1,7 +1,5 @@
 """Situations from public bug reports about pod states, logs and evictions. Each docstring names its report."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.client import EVENTS, JOBS, PODS

@@ -1,7 +1,5 @@
 """Pods from public reports that did not start. Each is reduced to the cause that its report names."""
 
-from __future__ import annotations
-
 import asyncio
 from fnmatch import fnmatchcase
 

@@ -1,7 +1,5 @@
 """Simulated kubelets resume running, terminating and finished pods correctly after a restart."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Scripts in copies and after restarts: they continue exactly, or are visibly not simulated."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The order in which scripts run, and the limits that keep them from disturbing the cluster."""
 
-from __future__ import annotations
-
 import asyncio
 import time  # noqa: TID251 - to simulate a slow machine
 from typing import Any

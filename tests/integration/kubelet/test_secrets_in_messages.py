@@ -1,7 +1,5 @@
 """Test that the messages about scripts and start failures contain no part of a Secret's value, and stay useful."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The containers of a kubelet in another process outlast an outage of the API server."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Any, cast
 

@@ -1,7 +1,5 @@
 """`wget`, `curl`, `nc -z` and `nslookup` in containers, whose requests follow the Services' endpoints."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError

@@ -1,7 +1,5 @@
 """Test the `slow` node fault, which delays every kubelet operation."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 import pytest

@@ -3,8 +3,6 @@
 Pods that start are created first, so that these tests also fail if a cached result is used for a different pod.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from fnmatch import fnmatchcase

@@ -1,7 +1,5 @@
 """Starts that depend on the cluster's state or on a ContainerBehavior, and what happens when those change."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError

@@ -1,7 +1,5 @@
 """The server starts even if admission rejects kubelet writes. Kubelets log the reason and retry."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from pathlib import Path

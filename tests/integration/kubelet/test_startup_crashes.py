@@ -1,7 +1,5 @@
 """A container that crashes at startup must not pass the probes whose results are only assumed."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject

@@ -1,7 +1,5 @@
 """The sequences of statuses that a watch receives from a Linux node, and the answers to `logs` along the way."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

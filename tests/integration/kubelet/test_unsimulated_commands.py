@@ -1,7 +1,5 @@
 """Containers, probes and hooks whose commands are not simulated."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """Test which pods a kubelet admits and starts under the `kubernetes` profile."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject

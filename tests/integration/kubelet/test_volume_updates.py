@@ -1,7 +1,5 @@
 """A mounted ConfigMap or Secret changes at its pod's next sync."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.client import CONFIG_MAPS, PODS, SECRETS

@@ -1,7 +1,5 @@
 """Build pods that compete for the memory of boards, and list the pods that were preempted."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from kube32_sim.apimachinery.types import JsonObject

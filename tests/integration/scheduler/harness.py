@@ -1,7 +1,5 @@
 """Create nodes and pods for the tests of schedulers that support preemption."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Any

@@ -1,7 +1,5 @@
 """Dynamic Resource Allocation in a cluster. tests/conformance compares it with the real scheduler and controller."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Test how Kestrel fits the PSRAM, pins and buses of simulated boards, in a cluster and in previews."""
 
-from __future__ import annotations
-
 from contextlib import ExitStack
 
 import pytest

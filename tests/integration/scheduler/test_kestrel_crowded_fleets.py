@@ -3,8 +3,6 @@
 `LONG_TESTS=1` tries 500 fleets.
 """
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from collections.abc import Sequence

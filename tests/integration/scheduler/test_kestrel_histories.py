@@ -4,8 +4,6 @@ The references are `run(operations)` and the preview before the step. `LONG_TEST
 and 200 on boards.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterable
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Test which fields of a pod Kestrel honors, ignores or refuses, and what it tells their author."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 
 import pytest

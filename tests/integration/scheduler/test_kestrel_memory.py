@@ -1,7 +1,5 @@
 """Test that Kestrel's preemption counts the memory that simulated boards charge. An `esp32` has 200Ki for pods."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import ExitStack
 

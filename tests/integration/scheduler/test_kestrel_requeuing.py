@@ -1,7 +1,5 @@
 """Test that a running Kestrel cluster places its victims again if they have no controller."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import ExitStack, closing
 

@@ -1,7 +1,5 @@
 """The Kestrel scheduler profile in a cluster: placement, preemption and unsupported features."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from pathlib import Path
 

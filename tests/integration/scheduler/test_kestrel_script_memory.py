@@ -1,7 +1,5 @@
 """Test Kestrel's preemption on boards that scripts run, which need not charge what kube32's kubelet does."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import closing
 from dataclasses import dataclass

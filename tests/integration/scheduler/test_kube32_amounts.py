@@ -1,7 +1,5 @@
 """Test the scheduler's resource accounting and scoring on manually created nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Test when the scheduler binds, retries and ignores pods."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

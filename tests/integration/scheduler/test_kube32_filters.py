@@ -1,7 +1,5 @@
 """Test the scheduler's six filters, their order, and the constraints that they ignore."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

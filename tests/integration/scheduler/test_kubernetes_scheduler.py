@@ -1,7 +1,5 @@
 """The `kubernetes` scheduler in a cluster: binding, retries, preemption and volumes."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from pathlib import Path
 

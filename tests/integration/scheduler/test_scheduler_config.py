@@ -1,7 +1,5 @@
 """`--scheduler-config`. tests/conformance/scheduler compares the scores of each setting with kube-scheduler's."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

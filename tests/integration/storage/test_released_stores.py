@@ -1,7 +1,5 @@
 """Open whole the stores and the YAML snapshot that version 1.4.3 wrote with `tools/record_stored_data.py`."""
 
-from __future__ import annotations
-
 import gzip
 import json
 import sqlite3

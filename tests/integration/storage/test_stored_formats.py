@@ -6,8 +6,6 @@ custom object. Commit ec6e2b6 wrote those without a version in their names, befo
 token signing key. Do not regenerate the fixtures; add new files when a format changes.
 """
 
-from __future__ import annotations
-
 import gzip
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """Virtual time, resourceVersions, watches and pagination continue across a restart."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Test what the report of a failed test says about its cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

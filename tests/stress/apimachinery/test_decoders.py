@@ -1,7 +1,5 @@
 """Property tests that decoders raise only their documented errors on arbitrary input."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

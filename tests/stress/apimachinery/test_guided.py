@@ -1,7 +1,5 @@
 """Fuzz the decoders with coverage guidance. `FUZZ_RUNS` sets the number of inputs per decoder."""
 
-from __future__ import annotations
-
 import importlib.util
 import os
 import sys

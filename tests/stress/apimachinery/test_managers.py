@@ -1,7 +1,5 @@
 """Property tests that compare field ownership over HTTP with a small reference model."""
 
-from __future__ import annotations
-
 import itertools
 import json
 from typing import Any, NamedTuple

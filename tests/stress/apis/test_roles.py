@@ -1,7 +1,5 @@
 """Property test that compares the indexed RBAC authorizer with a reference implementation."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

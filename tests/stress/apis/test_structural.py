@@ -1,7 +1,5 @@
 """Property tests for pruning, defaulting and validation with structural schemas."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

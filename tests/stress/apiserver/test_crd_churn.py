@@ -4,8 +4,6 @@ No request may cause a server error, the store must stay consistent, deleted typ
 same seed must produce the same events.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from random import Random

@@ -1,7 +1,5 @@
 """Property tests that a list followed by a watch reproduces the final list."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from contextlib import AsyncExitStack

@@ -3,8 +3,6 @@
 The user never reuses a name or returns to an earlier image, so a repeated creation is a controller's error.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections import Counter
 from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence

@@ -3,8 +3,6 @@
 Children are forked from a process that has already imported the simulator, so a restart is cheap.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import multiprocessing

@@ -3,8 +3,6 @@
 With SQLite, the server restarts. With etcd, a standby replica takes over.
 """
 
-from __future__ import annotations
-
 import signal
 from contextlib import ExitStack, closing, suppress
 from pathlib import Path

@@ -3,8 +3,6 @@
 Pod state that a watcher has seen must not regress: pods are bound once, do not restart, and stay finished.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import random

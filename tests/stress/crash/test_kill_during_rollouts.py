@@ -3,8 +3,6 @@
 With SQLite, the server restarts. With etcd, a standby replica takes over. The checks read the store's history.
 """
 
-from __future__ import annotations
-
 import random
 import signal
 from collections.abc import Callable

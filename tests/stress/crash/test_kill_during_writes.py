@@ -3,8 +3,6 @@
 Each round reuses the same store and kills the server at a seeded random point, sometimes during startup.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import random

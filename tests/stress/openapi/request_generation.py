@@ -4,8 +4,6 @@ Most requests target existing objects (`Seeds`), so that they get past the looku
 list error responses, so errors only have to be Status objects.
 """
 
-from __future__ import annotations
-
 import copy
 import http.client
 import itertools

@@ -3,8 +3,6 @@
 The virtual clock runs days in seconds. `tests/support/churn.py` drives the cluster and `memory_usage.py` measures it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import json

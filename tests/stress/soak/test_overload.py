@@ -5,8 +5,6 @@ is measured by `benchmarks/overload.py`; `tests/integration/apiserver/server/tes
 that reads overtake writes.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import resource

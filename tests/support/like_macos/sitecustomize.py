@@ -4,8 +4,6 @@ The simulator and its tests see "darwin" in `sys.platform`, and cannot open /pro
 Linux, because they would otherwise load native code for macOS. The Linux-only functions of `os` are removed for all.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import runpy

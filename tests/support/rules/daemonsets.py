@@ -1,7 +1,5 @@
 """Create, update and inspect DaemonSets in the rule tests."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Create and inspect Deployments in the rule tests."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any

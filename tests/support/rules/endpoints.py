@@ -1,7 +1,5 @@
 """Create Services and their pods, and read their endpoints in the rule tests."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from typing import Any

@@ -3,8 +3,6 @@
 A test that uses only the `ClusterEnv` interface can be marked `all_environments` to run in both.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass

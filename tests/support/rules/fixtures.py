@@ -4,8 +4,6 @@ Use `env`, or `make_env` for custom options. Tests marked `all_environments` run
 real processes.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Iterator
 from contextlib import AsyncExitStack
 from typing import Any

@@ -1,7 +1,5 @@
 """Create and inspect Jobs in the rule tests."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject

@@ -1,7 +1,5 @@
 """Disconnect nodes and inspect the result in the node lifecycle tests."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339_micro, parse_time

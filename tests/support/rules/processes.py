@@ -4,8 +4,6 @@ A node's lease expires only after the test shortens it. Tests with the same opti
 unless they disturb them. Every test has its own namespace.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import signal

@@ -1,7 +1,5 @@
 """Helpers for scheduling tests, whose nodes have no kubelet and report only what the test sets."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Build and inspect DaemonSets and Jobs for the rule tests."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Test the limits on the number and size of field errors."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.errors import (
     MAX_ERROR_TEXT_LENGTH,
     MAX_FIELD_ERRORS,

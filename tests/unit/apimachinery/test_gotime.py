@@ -1,7 +1,5 @@
 """Test RFC 3339 canonicalization and Go-compatible parse errors."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery import gotime

@@ -1,7 +1,5 @@
 """Test the parsing and validation of request options."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable
 from typing import Any

@@ -1,7 +1,5 @@
 """Test the parsing, resolution and construction of request paths."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """Test quantity parsing, arithmetic and Go-compatible formatting."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

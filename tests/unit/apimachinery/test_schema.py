@@ -1,7 +1,5 @@
 """Tests for OpenAPI definition lookups."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

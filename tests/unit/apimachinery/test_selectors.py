@@ -1,7 +1,5 @@
 """Tests for parsing and matching label and field selectors."""
 
-from __future__ import annotations
-
 import contextlib
 from itertools import product
 from unittest.mock import Mock

@@ -1,7 +1,5 @@
 """Tests for rendering Table and PartialObjectMetadata responses."""
 
-from __future__ import annotations
-
 import orjson
 import pytest
 

@@ -1,7 +1,5 @@
 """Check the built-in resource table against the Kubernetes schemas."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Conversion of Events and HorizontalPodAutoscalers between API versions."""
 
-from __future__ import annotations
-
 import copy
 import json
 from typing import Any

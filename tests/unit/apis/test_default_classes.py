@@ -1,7 +1,5 @@
 """Storage class names and default-class annotations."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Validation of webhooks, admission policies, CertificateSigningRequests and APIServices."""
 
-from __future__ import annotations
-
 import base64
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Validators handle megabyte-sized strings without catastrophic backtracking."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 
 from kube32_sim.apis.admissionregistration.expressions import ExpressionCompiler

@@ -1,7 +1,5 @@
 """Test rules that changed after Kubernetes 1.34, which the differential tests therefore cannot check."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

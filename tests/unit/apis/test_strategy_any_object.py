@@ -1,7 +1,5 @@
 """Strategies never crash on arbitrary objects that match the schema."""
 
-from __future__ import annotations
-
 import copy
 import random
 from typing import Any

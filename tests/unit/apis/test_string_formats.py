@@ -1,7 +1,5 @@
 """String formats accept and reject the same values as upstream."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apis.string_formats import get_format_checker

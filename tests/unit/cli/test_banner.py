@@ -1,7 +1,5 @@
 """Test the startup banner."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

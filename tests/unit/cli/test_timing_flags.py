@@ -1,7 +1,5 @@
 """Test the timing flags that the simulator shares with kube32."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.cli.arguments import build_parser

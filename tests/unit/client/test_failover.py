@@ -1,7 +1,5 @@
 """Test when FailoverClient switches servers, using fake servers and a virtual clock."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

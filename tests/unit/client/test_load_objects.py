@@ -1,7 +1,5 @@
 """Test the forms in which a test can pass manifests."""
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, datetime
 from textwrap import indent

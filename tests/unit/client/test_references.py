@@ -1,7 +1,5 @@
 """Test parsing kubectl-style object references, such as `deploy/web`."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apis.builtin import build_builtin_table

@@ -1,7 +1,5 @@
 """Jobs, their pods and single reconcile steps for the Job controller tests."""
 
-from __future__ import annotations
-
 from kube32_controllers.common.job import TRACKING_FINALIZER
 from kube32_controllers.upstream.job.pods import INDEX_ANNOTATION
 from kube32_controllers.upstream.job.sync import reconcile_job

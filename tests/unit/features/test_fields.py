@@ -1,7 +1,5 @@
 """Test that the table of what a board does with each field covers the schema, and nothing else."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery.leniency import VOLUME_SCHEMA_KEY, with_sd_volume_source

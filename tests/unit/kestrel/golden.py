@@ -1,7 +1,5 @@
 """Load and compare golden operation sequences: small ones in `golden/cases`, large ones in `golden/bulk`."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from dataclasses import dataclass

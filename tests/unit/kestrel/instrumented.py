@@ -1,7 +1,5 @@
 """Count which scheduling situations an operation sequence exercises in the reference implementation."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 from typing import Any

@@ -3,8 +3,6 @@
 It is the oracle and timing baseline for the optimized scheduler, and recomputes everything instead of caching.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable, Iterator
 from typing import Any

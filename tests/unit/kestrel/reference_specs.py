@@ -1,7 +1,5 @@
 """Node and pod types of the reference implementation, with strict spec validation."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any

@@ -3,8 +3,6 @@
 Most presets use small, crowded clusters to force preemption. The `rows` presets exercise the vectorized code.
 """
 
-from __future__ import annotations
-
 import json
 import random
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Helpers for building and running Kestrel operations in tests."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from kube32_sim.kestrel import run

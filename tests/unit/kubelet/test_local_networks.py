@@ -1,7 +1,5 @@
 """Test which addresses and Service names lead to local programs."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

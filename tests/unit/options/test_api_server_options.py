@@ -1,7 +1,5 @@
 """Test the options for the API server's addresses, authentication, admission and limits."""
 
-from __future__ import annotations
-
 import dataclasses
 from pathlib import Path
 

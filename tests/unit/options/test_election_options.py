@@ -1,7 +1,5 @@
 """Tests for the leader election options."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.options import LeaderElectionOptions, ServeOptions

@@ -1,7 +1,5 @@
 """Test that a checkpoint restores what the scheduler cache knows about a board's report, which its Node cannot tell."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject

@@ -1,7 +1,5 @@
 """After any sequence of changes, the Kestrel scheduler cache equals one that is rebuilt from scratch."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from copy import deepcopy

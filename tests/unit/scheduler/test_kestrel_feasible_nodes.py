@@ -1,7 +1,5 @@
 """Compare the nodes that Kestrel finds feasible with those of the `kubernetes` scheduler, on random clusters."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests of the assumptions on which a script may continue in an unknown image."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.shell import Budget, Mount, Session, User, Volume

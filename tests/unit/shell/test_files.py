@@ -1,7 +1,5 @@
 """Tests of mounts, permissions, and files and variables that are unknown."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.shell import Budget, Mount, NotSimulated, User, Volume

@@ -1,7 +1,5 @@
 """Tests that hostile and random input ends with an exit code or NotSimulated, and gives its resources back."""
 
-from __future__ import annotations
-
 import io
 import tarfile
 from random import Random

@@ -1,7 +1,5 @@
 """Tests of time, signals, streams and terminals. The language is compared with real shells in tests/conformance."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.shell import SIGNALS, NotSimulated, Session, StartError

@@ -1,7 +1,5 @@
 """Run the same store tests against the memory and SQLite backends."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Test that compressed Events behave like other stored objects."""
 
-from __future__ import annotations
-
 import orjson
 import pytest
 

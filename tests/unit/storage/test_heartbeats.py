@@ -1,7 +1,5 @@
 """Test that heartbeat writes equal regular updates and reach only subscribers that opt in."""
 
-from __future__ import annotations
-
 from copy import deepcopy
 from functools import partial
 from typing import Any

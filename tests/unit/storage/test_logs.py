@@ -1,7 +1,5 @@
 """Tests for the store of container logs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from copy import deepcopy
 

@@ -1,7 +1,5 @@
 """Which projects and command lines begin isolation before anything is imported."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Test the rewording of messages that name a flag of `serve`."""
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Iterator

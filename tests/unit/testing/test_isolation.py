@@ -1,7 +1,5 @@
 """Test which addresses and programs the isolation of tests refuses, and its private home directory."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """Test how the stand-in for kind reads its command line and configuration file."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

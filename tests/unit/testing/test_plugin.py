@@ -1,7 +1,5 @@
 """Test the plugin's options and hooks without starting another pytest."""
 
-from __future__ import annotations
-
 import warnings
 from pathlib import Path
 from unittest.mock import Mock

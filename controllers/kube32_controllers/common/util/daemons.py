@@ -1,7 +1,5 @@
 """Provide the helpers that the DaemonSet controllers of both profiles share."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from typing import Generic, TypeVar
 

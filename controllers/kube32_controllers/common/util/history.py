@@ -3,8 +3,6 @@
 Follows `pkg/controller/history` of Kubernetes 1.36.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import orjson

@@ -3,8 +3,6 @@
 Follows `pkg/controller/controller_ref_manager.go` of Kubernetes 1.36.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace

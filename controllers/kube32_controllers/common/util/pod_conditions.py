@@ -1,7 +1,5 @@
 """Build and set pod status conditions."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.clock.timestamps import parse_optional_time
 from kube32_sim.apimachinery.meta import find_condition, set_condition
 from kube32_sim.apimachinery.types import JsonObject

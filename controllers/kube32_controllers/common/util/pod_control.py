@@ -1,7 +1,5 @@
 """Provide the helpers that workload controllers use to build, find, create and delete pods."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """Classify a workload's pods by the few facts that its controller counts."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import NamedTuple

@@ -4,8 +4,6 @@ Every step of a rollout reconciles the whole workload, but changes only a few po
 revision of a pod, so the other pods are neither decoded nor searched again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from functools import lru_cache

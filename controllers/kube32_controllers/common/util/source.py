@@ -1,7 +1,5 @@
 """Provide an event source for controllers that watch every resource type, including custom resources."""
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Callable, Iterable, Iterator
 

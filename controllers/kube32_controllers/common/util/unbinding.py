@@ -1,7 +1,5 @@
 """Take a pod off its node so that it is scheduled again, which kube32 does instead of deleting it."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.types import JsonObject
 
 UNBIND = "unbind"  # in-process subresource that clears spec.nodeName, which the API forbids

@@ -1,7 +1,5 @@
 """Maintain the Service of each Device, and its driver pod while the Device is in use."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from math import inf

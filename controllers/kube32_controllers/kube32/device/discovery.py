@@ -1,7 +1,5 @@
 """Create a Device for each known I2C chip that a node reports."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress

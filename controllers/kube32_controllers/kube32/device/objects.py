@@ -1,7 +1,5 @@
 """Build the driver pod and the Service of a Device."""
 
-from __future__ import annotations
-
 import re
 from hashlib import sha256
 

@@ -1,7 +1,5 @@
 """Apply an autoscaler's stabilization windows, scaling policies and replica limits."""
 
-from __future__ import annotations
-
 from math import ceil
 
 from kube32_sim.apimachinery.types import JsonObject

@@ -3,8 +3,6 @@
 Follows `pkg/controller/podautoscaler/horizontal.go` of Kubernetes 1.36.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 

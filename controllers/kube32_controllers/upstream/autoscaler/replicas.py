@@ -1,7 +1,5 @@
 """Compute the replica count that one metric calls for, as upstream's replica calculator does."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from math import ceil

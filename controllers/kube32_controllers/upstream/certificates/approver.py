@@ -3,8 +3,6 @@
 Follows `pkg/controller/certificates/approver` of Kubernetes 1.36.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from kube32_controllers.upstream.certificates.requests import (

@@ -1,7 +1,5 @@
 """What the certificate controllers share: reading a request's state, and the rules of the built-in signers."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Mapping, Sequence
 

@@ -3,8 +3,6 @@
 Follows `pkg/controller/certificates/signer` and `pkg/controller/certificates/authority` of Kubernetes 1.36.
 """
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Callable, Iterable, Sequence
 from typing import cast

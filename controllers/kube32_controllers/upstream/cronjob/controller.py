@@ -3,8 +3,6 @@
 Follows `pkg/controller/cronjob/cronjob_controllerv2.go` and `pkg/controller/cronjob/utils.go` of Kubernetes 1.36.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from copy import deepcopy
 from math import inf

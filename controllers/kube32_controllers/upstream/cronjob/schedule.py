@@ -1,7 +1,5 @@
 """Compute the times of a validated cron schedule, as robfig/cron does."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import lru_cache, partial
 from math import floor, inf

@@ -3,8 +3,6 @@
 Follows `pkg/controller/daemon/daemon_controller.go` and `pkg/controller/daemon/update.go` of Kubernetes 1.36.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Decide which nodes run a DaemonSet's pods, and build those pods."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from kube32_controllers.common.util.daemons import HASH_LABEL, match_pod_spec

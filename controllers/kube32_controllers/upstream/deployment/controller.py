@@ -5,8 +5,6 @@ Follows `pkg/controller/deployment` of Kubernetes 1.36.
 Each reconciliation takes one step. The resulting change to a ReplicaSet triggers the next.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Build a Deployment's ReplicaSets, and read and write their revision annotations."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from copy import deepcopy
 

@@ -3,8 +3,6 @@
 `new` is the ReplicaSet with the current template, and `old` lists the others, oldest first.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from kube32_controllers.upstream.deployment.replica_sets import (

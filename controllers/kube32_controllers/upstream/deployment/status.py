@@ -1,7 +1,5 @@
 """Compute a Deployment's status and conditions from those of its ReplicaSets."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from kube32_controllers.upstream.deployment.replica_sets import (

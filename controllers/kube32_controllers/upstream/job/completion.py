@@ -1,7 +1,5 @@
 """Count a Job's finished pods and determine whether it has succeeded or failed."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 

@@ -6,8 +6,6 @@ The controller is event-driven, adopts matching pods, and remembers failed pods 
 they are deleted.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from functools import partial

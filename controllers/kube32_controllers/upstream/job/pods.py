@@ -3,8 +3,6 @@
 Pods carry the finalizer `batch.kubernetes.io/job-tracking` until they are counted, so deleted pods are not missed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import islice

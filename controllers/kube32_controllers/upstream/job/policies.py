@@ -1,7 +1,5 @@
 """Evaluate a Job's failure and success policies, and the backoff before failed pods are replaced."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 
 from kube32_controllers.common.util.pod_control import get_creation_time

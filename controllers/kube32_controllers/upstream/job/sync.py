@@ -4,8 +4,6 @@ As in Kubernetes, FailureTarget or SuccessCriteriaMet is set as soon as the outc
 once all pods have terminated and been counted.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice
 

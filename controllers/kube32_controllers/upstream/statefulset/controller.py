@@ -4,8 +4,6 @@ Follows `pkg/controller/statefulset/stateful_set_control.go` and `pkg/controller
 of Kubernetes 1.36.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from itertools import islice

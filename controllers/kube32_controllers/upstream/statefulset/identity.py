@@ -1,7 +1,5 @@
 """Derive the names, labels and claims of a StatefulSet's pods from their ordinals."""
 
-from __future__ import annotations
-
 import re
 from copy import deepcopy
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """Find a StatefulSet's pods and claims by ordinal and by state, without reading those that are as they should be."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import NamedTuple

@@ -6,8 +6,6 @@ Follows `pkg/controller/volume/attachdetach` and `pkg/volume/csi/csi_attacher.go
 attached volumes in each Node's status. `CSIAttacher` stands in for the drivers that act on the VolumeAttachments.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections import defaultdict

@@ -5,8 +5,6 @@ Follows `pkg/controller/volume/persistentvolume` of Kubernetes 1.36.
 The keys are `NAMESPACE/NAME` for a claim and `/NAME` for a volume.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from kube32_controllers.common.util.pod_control import get_creation_time

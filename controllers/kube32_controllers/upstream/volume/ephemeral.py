@@ -3,8 +3,6 @@
 Follows `pkg/controller/volume/ephemeral` of Kubernetes 1.36.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from copy import deepcopy
 

@@ -4,8 +4,6 @@ Follows `pkg/controller/volume/expand` of Kubernetes 1.36. `CSIResizer` stands i
 separate project.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 
 from kube32_controllers.common.util.status import build_status_patch

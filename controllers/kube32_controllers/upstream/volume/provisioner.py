@@ -3,8 +3,6 @@
 Both are separate projects: rancher/local-path-provisioner and kubernetes-csi/external-provisioner.
 """
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Iterator
 

@@ -7,8 +7,6 @@ Quantities, timestamps and base64 are canonicalized. Field order is preserved. `
 `diagnose` handles the rest; `types` and `gotypes` describe the Go types.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from kube32_sim.apimachinery.errors import ApiError, bad_request

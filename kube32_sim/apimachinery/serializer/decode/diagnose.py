@@ -4,8 +4,6 @@ As in Go's encoding/json, decoding continues after a type mismatch and the first
 with a custom unmarshaler, such as a quantity or time, aborts decoding and takes precedence.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

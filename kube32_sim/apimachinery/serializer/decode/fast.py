@@ -4,8 +4,6 @@ Anything unusual, such as an unknown field, a wrong type or a null in a list, ra
 caller can fall back to `diagnose`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

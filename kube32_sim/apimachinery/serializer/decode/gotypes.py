@@ -5,8 +5,6 @@ false`). A non-pointer struct is always serialized (`status: {}`). Each table li
 They affect only zero values and the wording of type errors.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 

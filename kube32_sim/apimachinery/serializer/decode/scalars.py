@@ -1,7 +1,5 @@
 """Normalize quantities and base64 as Go does, raising `ValueError` for invalid input."""
 
-from __future__ import annotations
-
 import binascii
 from typing import Any
 

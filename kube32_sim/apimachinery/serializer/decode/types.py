@@ -1,7 +1,5 @@
 """Lazily derive the Go types that both decoders use from the OpenAPI definitions."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import cache, cached_property

@@ -5,8 +5,6 @@ Follows `staging/src/k8s.io/apimachinery/pkg/runtime/serializer/protobuf` of Kub
 The protobuf runtime is imported on first use to keep startup fast.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from kube32_sim.apimachinery.errors import ApiError, bad_request

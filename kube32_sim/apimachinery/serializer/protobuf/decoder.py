@@ -3,8 +3,6 @@
 The result contains every field that was on the wire. The JSON decoder runs afterwards and drops zero values.
 """
 
-from __future__ import annotations
-
 import math
 from base64 import b64encode
 from collections.abc import Callable

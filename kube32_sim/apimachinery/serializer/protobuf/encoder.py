@@ -1,7 +1,5 @@
 """Convert Kubernetes JSON objects to protobuf messages, skipping nulls and unknown fields."""
 
-from __future__ import annotations
-
 from base64 import b64decode
 from collections.abc import Callable
 from typing import Any

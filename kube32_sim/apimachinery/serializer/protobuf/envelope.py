@@ -1,7 +1,5 @@
 """The envelope of a protobuf body: a magic prefix, then a `runtime.Unknown` with the kind and payload."""
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery.serializer.negotiation import PROTOBUF

@@ -1,7 +1,5 @@
 """Encode a list as protobuf one item at a time, adding the framing once the total size is known."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.serializer.protobuf import serialize
 from kube32_sim.apimachinery.serializer.protobuf.envelope import wrap
 from kube32_sim.apimachinery.serializer.protobuf.messages import find_message_name, get_message_fields

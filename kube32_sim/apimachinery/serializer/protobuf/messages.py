@@ -3,8 +3,6 @@
 Descriptors name fields by number (`f3`). `Field.name` holds the JSON name.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path

@@ -3,8 +3,6 @@
 Used for streamed lists, and for OpenAPI v2, whose descriptors no dependency provides.
 """
 
-from __future__ import annotations
-
 import struct
 
 _UINT64_MODULUS = 1 << 64

@@ -9,8 +9,6 @@ Each step is compiled on first use. `validation` reports the errors in a value t
 CEL rules are in `apis.cel`. The schema itself is validated by `apis.apiextensions.validation`.
 """
 
-from __future__ import annotations
-
 from functools import cached_property
 
 from kube32_sim.apimachinery.errors import NIL_PATH, FieldError, invalid_value

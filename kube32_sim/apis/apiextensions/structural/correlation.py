@@ -3,8 +3,6 @@
 Fields are matched by name and map-list items by key. Items of other lists are not matched.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from kube32_sim.apimachinery.equality import is_deep_equal

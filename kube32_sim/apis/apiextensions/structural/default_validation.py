@@ -1,7 +1,5 @@
 """Validate the default values in a CRD schema, like upstream's ValidateDefaults without the CEL rules."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from kube32_sim.apimachinery.errors import FieldError, format_aggregate, invalid_value

@@ -1,7 +1,5 @@
 """Apply a schema's defaults to missing fields and to nulls in non-nullable fields."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from kube32_sim.apimachinery.serializer.jsontext import count_values

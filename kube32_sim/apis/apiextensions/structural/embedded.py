@@ -1,7 +1,5 @@
 """Decode and validate the apiVersion, kind and metadata of `x-kubernetes-embedded-resource` values."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -3,8 +3,6 @@
 A schema compiles to a dict that maps each Python type to a predicate, or to None if all values of that type are valid.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """Derive a custom resource's field ownership shape from its schema."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from kube32_sim.apimachinery.managedfields.shapes import (

@@ -5,8 +5,6 @@ cache; the others are recompiled on demand. RE2 holds the GIL while it compiles,
 than half a second is rejected, even if Go accepts it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from functools import lru_cache, partial

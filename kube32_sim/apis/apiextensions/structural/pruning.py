@@ -1,7 +1,5 @@
 """Remove unknown fields and disallowed nulls from custom resources."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject

@@ -5,8 +5,6 @@ the errors of the closest one are reported. On update, errors in unchanged value
 a combinator such as anyOf are ignored only if the whole value that it applies to is unchanged.
 """
 
-from __future__ import annotations
-
 import json
 import math
 from collections.abc import Callable, Iterable

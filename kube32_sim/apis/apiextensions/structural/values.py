@@ -1,7 +1,5 @@
 """Copy and compare JSON values as Go does, and read types, subschemas and enums from schemas."""
 
-from __future__ import annotations
-
 import json
 from functools import cached_property
 from typing import Any

@@ -1,7 +1,5 @@
 """Visit the values whose schemas match a predicate, skipping subtrees that cannot match."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -11,8 +11,6 @@ Unlike upstream, schemas nested more than 100 levels deep are rejected.
     nodes        schema traversal                            formatting   values as Go prints them
 """
 
-from __future__ import annotations
-
 from kube32_sim.apis.apiextensions.validation.definition import validate_crd, validate_crd_status, validate_crd_update
 
 __all__ = ["validate_crd", "validate_crd_status", "validate_crd_update"]

@@ -1,7 +1,5 @@
 """Validate a CustomResourceDefinition's spec, status and updates, in upstream's order."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from enum import Enum
 from typing import Any, NamedTuple

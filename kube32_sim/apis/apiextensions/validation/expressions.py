@@ -4,8 +4,6 @@ Follows apiextensions-apiserver's `pkg/apis/apiextensions/validation/validation.
 validated the rules' other fields.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Convert parts of a CRD to upstream's internal Go structs, as they appear in error messages."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

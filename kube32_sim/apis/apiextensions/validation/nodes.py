@@ -1,7 +1,5 @@
 """Schema keywords and traversal helpers for CRD validation."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from kube32_sim.apimachinery.types import JsonObject

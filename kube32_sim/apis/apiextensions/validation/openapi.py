@@ -1,7 +1,5 @@
 """Validate the constraints on every openAPIV3Schema, including list types and the fields of CEL rules."""
 
-from __future__ import annotations
-
 import re
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Run all checks of an openAPIV3Schema in upstream's order, and warn about unknown string formats."""
 
-from __future__ import annotations
-
 import orjson
 
 from kube32_sim.apimachinery.errors import FieldError, forbidden_field, invalid_value

@@ -1,7 +1,5 @@
 """Validate a CRD's `selectableFields`."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.errors import FieldError, duplicate, invalid_value, required, too_many
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.field_paths import FieldPathError, resolve_field_path

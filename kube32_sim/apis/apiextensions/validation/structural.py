@@ -3,8 +3,6 @@
 Follows `validation.go` and `complete.go` in apiextensions-apiserver's `pkg/apiserver/schema`.
 """
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.errors import FieldError, forbidden_field, invalid_value, required
 from kube32_sim.apimachinery.schema import EMBEDDED, INT_OR_STRING, INT_OR_STRING_ANY_OF, PRESERVE_UNKNOWN_FIELDS, RULES
 from kube32_sim.apimachinery.types import JsonObject

@@ -3,8 +3,6 @@
 Follows `staging/src/k8s.io/apiserver/pkg/cel/library` and `vendor/github.com/google/cel-go` of Kubernetes 1.36.
 """
 
-from __future__ import annotations
-
 from kube32_sim.apis.cel.functions import (
     addresses,
     authorizer,

@@ -1,7 +1,5 @@
 """The IP and CIDR libraries for CEL, which parse addresses like Go's net/netip."""
 
-from __future__ import annotations
-
 import ipaddress
 import re
 from collections.abc import Callable

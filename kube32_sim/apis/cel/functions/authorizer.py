@@ -4,8 +4,6 @@ Intermediate values are JSON strings, because an `OpaqueValue` holds only text. 
 `AuthorizerValue` by an ID, which is valid for as long as that object is alive.
 """
 
-from __future__ import annotations
-
 import json
 from itertools import count
 from typing import Any

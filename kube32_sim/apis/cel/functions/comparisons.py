@@ -3,8 +3,6 @@
 Kubernetes can compare numbers of different types (`1 < 1.5`) and convert addresses to strings.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from itertools import permutations

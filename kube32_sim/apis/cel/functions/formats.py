@@ -1,7 +1,5 @@
 """The Kubernetes `format` CEL library, as in `!format.dns1123Label().validate(self.name).hasValue()`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from kube32_sim.apimachinery.validation import names

@@ -1,7 +1,5 @@
 """CEL list functions: `kubernetes.lists`, cel-go's lists and sets, and the helpers that macros expand to."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from itertools import pairwise
 from typing import Any

@@ -1,7 +1,5 @@
 """The `kubernetes.quantity` CEL library for comparing and adding quantities such as `1.5Gi`."""
 
-from __future__ import annotations
-
 from math import inf
 from typing import Any
 

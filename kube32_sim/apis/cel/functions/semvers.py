@@ -1,7 +1,5 @@
 """The `kubernetes.Semver` CEL library, which parses versions like github.com/blang/semver."""
 
-from __future__ import annotations
-
 import re
 from functools import partial
 

@@ -1,7 +1,5 @@
 """CEL's standard operators, conversions and optional functions."""
 
-from __future__ import annotations
-
 import math
 import operator
 import re

@@ -1,7 +1,5 @@
 """Implement `'%s'.format([...])` as in version 2 of cel-go's string extension."""
 
-from __future__ import annotations
-
 import math
 import re
 from typing import Any

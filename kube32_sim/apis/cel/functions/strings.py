@@ -4,8 +4,6 @@ The CEL library's declarations cannot be reused, because a function may be decla
 defines `indexOf` and `lastIndexOf` for lists.
 """
 
-from __future__ import annotations
-
 from itertools import islice
 from typing import Any
 

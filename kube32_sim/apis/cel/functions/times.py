@@ -1,7 +1,5 @@
 """CEL's standard functions for timestamps and durations."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from decimal import Decimal

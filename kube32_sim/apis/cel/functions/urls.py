@@ -1,7 +1,5 @@
 """The `kubernetes.urls` CEL library, which parses URLs like Go's ParseRequestURI."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.paths import parse_query
 from kube32_sim.apis.cel.functions.declarations import URL, Overload, declare_function, declare_method
 from kube32_sim.apis.cel.values import OpaqueValue

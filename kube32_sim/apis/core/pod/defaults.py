@@ -1,7 +1,5 @@
 """Apply the core/v1 defaults to pods and pod templates. Defaulting is in place and idempotent."""
 
-from __future__ import annotations
-
 import re
 
 from kube32_sim.apimachinery.types import JsonObject

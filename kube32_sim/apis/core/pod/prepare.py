@@ -1,7 +1,5 @@
 """Prepare a new pod for validation by expanding label keys and converting AppArmor annotations."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from kube32_sim.apimachinery.types import JsonObject

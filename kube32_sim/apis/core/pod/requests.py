@@ -1,7 +1,5 @@
 """Compute a pod's effective resource requests, as used by both the scheduler and the simulated nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from typing import Any

@@ -1,7 +1,5 @@
 """Compute a pod's total requests and limits as quantities, and its QoS class."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.quantity import Quantity, add, parse
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.validation.resources import aggregate_resources

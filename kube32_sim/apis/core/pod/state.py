@@ -1,7 +1,5 @@
 """Predicates for the lifecycle state and readiness of pods."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from kube32_sim.apimachinery.meta import get_name, get_nested

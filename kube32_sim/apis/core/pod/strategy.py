@@ -1,7 +1,5 @@
 """Write strategy for Pods and their subresources."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from copy import deepcopy
 

@@ -1,7 +1,5 @@
 """The projected volume through which ServiceAccount admission gives a pod its API credentials."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.types import JsonObject
 
 TOKEN_VOLUME_PREFIX = "kube-api-access-"

@@ -1,7 +1,5 @@
 """Validate Services, including their cluster IPs and IP families, with the rules and messages of Kubernetes."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

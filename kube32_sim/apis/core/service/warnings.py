@@ -3,8 +3,6 @@
 The messages come from upstream's `GetWarningsForService` and the corresponding strategies.
 """
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.service.validation import TOPOLOGY_HINTS, TOPOLOGY_MODE
 from kube32_sim.apis.ip_validation import get_cidr_warnings, get_ip_warnings

@@ -1,7 +1,5 @@
 """Validate PersistentVolume sources. Rules shared with pods are in `pod.validation.volume_sources`."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.errors import FieldError, forbidden_field, invalid_value, required, too_long
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names

@@ -1,7 +1,5 @@
 """Validate PersistentVolumes and PersistentVolumeClaims with upstream's rules, order and messages."""
 
-from __future__ import annotations
-
 import posixpath
 from typing import Any
 

@@ -7,8 +7,6 @@ The registry calls `PluginChain.mutate` before the strategy prepares and validat
 Plugins are plain functions that reject a request by raising ApiError.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TypeVar

@@ -1,7 +1,5 @@
 """Check kube32's annotations on pods and pod templates: reject malformed ones, and warn about unsimulated ones."""
 
-from __future__ import annotations
-
 from base64 import b64decode, b64encode
 from collections.abc import Iterator
 

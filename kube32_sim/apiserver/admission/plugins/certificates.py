@@ -1,7 +1,5 @@
 """The admission plugins for CertificateSigningRequests. The messages are upstream's."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.authorization import MASTERS_GROUP, AuthorizationAttributes
 from kube32_sim.apimachinery.meta import get_conditions, get_nested
 from kube32_sim.apimachinery.strategy import WriteContext

@@ -1,7 +1,5 @@
 """Configuration of the built-in admission plugins."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """Build the 403 error with which admission plugins reject an object."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.errors import ApiError, forbidden
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject

@@ -4,8 +4,6 @@ Objects cannot be created in a terminating namespace or, if so configured, in a 
 system PriorityClasses cannot be deleted.
 """
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.errors import not_found
 from kube32_sim.apimachinery.group_resources import NAMESPACES
 from kube32_sim.apimachinery.strategy import WriteContext

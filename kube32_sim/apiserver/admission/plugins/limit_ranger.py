@@ -1,7 +1,5 @@
 """LimitRanger admission: apply default requests and limits, and enforce LimitRange constraints."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from kube32_sim.apimachinery.errors import format_aggregate

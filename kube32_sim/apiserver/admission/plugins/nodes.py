@@ -1,7 +1,5 @@
 """TaintNodesByCondition admission: taint new nodes so that no pods are scheduled until they are ready."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission.plugins.config import AdmissionConfig

@@ -1,7 +1,5 @@
 """Admission plugins that run only if `--enable-admission-plugins` names them. The messages are upstream's."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes
 from kube32_sim.apimachinery.errors import not_supported
 from kube32_sim.apimachinery.groupkinds import split_api_version

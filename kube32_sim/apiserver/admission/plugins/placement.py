@@ -1,7 +1,5 @@
 """Optional admission plugins that decide on which nodes a pod may run. The messages are upstream's."""
 
-from __future__ import annotations
-
 import orjson
 
 from kube32_sim.apimachinery.errors import ApiError

@@ -1,7 +1,5 @@
 """PodResizeValidator admission: reject a resize that the pod's node could never grant."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.group_resources import NODES
 from kube32_sim.apimachinery.meta import get_labels, get_nested

@@ -4,8 +4,6 @@ The `enforce` mode rejects pods. The `warn` mode returns warnings and also cover
 level of a namespace returns warnings about the existing pods that violate it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import cache, partial

@@ -1,7 +1,5 @@
 """PodTopologyLabels admission: copy a node's zone and region labels to the pods bound to it."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from kube32_sim.apimachinery.group_resources import NODES

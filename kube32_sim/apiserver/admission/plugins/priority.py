@@ -1,7 +1,5 @@
 """Priority admission: resolve a pod's PriorityClass, and allow only one default class."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from kube32_sim.apimachinery.group_resources import PRIORITY_CLASSES

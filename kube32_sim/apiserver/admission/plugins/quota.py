@@ -4,8 +4,6 @@ With `by_status`, limits and usage are read from the quota's status, as in upstr
 everything. Otherwise, limits are read from its spec and the existing objects are counted on each write.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 
 from kube32_sim.apimachinery.clock.timestamps import parse_time

@@ -1,7 +1,5 @@
 """RuntimeClass admission: apply the class's overhead, node selector and tolerations to a new pod."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.group_resources import RUNTIME_CLASSES
 from kube32_sim.apimachinery.quantity import parse
 from kube32_sim.apimachinery.strategy import WriteContext

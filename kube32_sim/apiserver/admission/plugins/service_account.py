@@ -1,7 +1,5 @@
 """ServiceAccount admission: assign a pod's service account, and mount its token."""
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Iterable, Iterator
 

@@ -3,8 +3,6 @@
 The annotations are defined in `apis/sim/annotations.py`.
 """
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.group_resources import NODES, PODS
 from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_nested

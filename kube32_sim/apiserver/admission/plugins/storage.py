@@ -1,7 +1,5 @@
 """Admission plugins for default storage and ingress classes, in-use protection and claim resizing."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.group_resources import STORAGE_CLASSES, VOLUME_ATTRIBUTES_CLASSES
 from kube32_sim.apimachinery.quantity import parse
 from kube32_sim.apimachinery.strategy import WriteContext

@@ -1,7 +1,5 @@
 """DefaultTolerationSeconds admission, and the merging of tolerations that other plugins share."""
 
-from __future__ import annotations
-
 from math import inf
 
 from kube32_sim.apimachinery.strategy import WriteContext

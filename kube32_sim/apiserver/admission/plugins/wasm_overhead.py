@@ -1,7 +1,5 @@
 """Set a new pod's `spec.overhead` to the memory that the Wasm runtime takes besides the pod's linear memory."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from kube32_sim.apimachinery import quantity

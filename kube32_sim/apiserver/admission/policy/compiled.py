@@ -3,8 +3,6 @@
 Shared by validating and mutating policies. Follows apiserver's `pkg/admission/plugin/policy/generic`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple

@@ -3,8 +3,6 @@
 A policy variable is evaluated when an expression first reads it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import cache
 from typing import TYPE_CHECKING, Any

@@ -4,8 +4,6 @@ Order and messages follow apiserver's `pkg/admission/plugin/policy/mutating`. Pa
 objects, which include apiVersion and kind, and never modify their input.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple

@@ -5,8 +5,6 @@ resources to find mistakes such as unknown fields. The result does not affect ad
 `pkg/admission/plugin/policy/validating/typechecking.go`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import cache
 from itertools import product

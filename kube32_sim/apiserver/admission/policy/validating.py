@@ -4,8 +4,6 @@ Order and messages follow apiserver's `pkg/admission/plugin/policy/validating`. 
 because an error in one denies the request, but their values are discarded.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple

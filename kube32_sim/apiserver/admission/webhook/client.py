@@ -4,8 +4,6 @@ Nothing listens in simulated pods, so a Service is reachable only if it has a `-
 ExternalName or manually written Endpoints. In all cases, the certificate must be valid for `NAME.NAMESPACE.svc`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import posixpath

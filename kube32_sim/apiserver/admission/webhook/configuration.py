@@ -1,7 +1,5 @@
 """Compile stored webhook configurations once per revision, and look up webhooks by resource type."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import cached_property

@@ -3,8 +3,6 @@
 Reinvocation and failure handling follow apiserver's `pkg/admission/plugin/webhook/{mutating,validating}`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Build AdmissionReview requests and parse webhook responses, with upstream's error messages."""
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

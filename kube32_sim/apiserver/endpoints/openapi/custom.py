@@ -6,8 +6,6 @@ object schemas that allow null or unknown fields lose their properties too, beca
 objects.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass

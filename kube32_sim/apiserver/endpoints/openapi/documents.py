@@ -5,8 +5,6 @@ computed from these inputs, so serving the index builds no documents. Clusters o
 share their documents.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
 

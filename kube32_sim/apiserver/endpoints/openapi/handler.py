@@ -4,8 +4,6 @@ The v2 document is served as JSON or protobuf. The v3 documents are served only 
 that accepts only protobuf gets a 406.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Mapping
 from threading import Lock

@@ -4,8 +4,6 @@ Clients depend on `x-kubernetes-action`, `x-kubernetes-group-version-kind` and t
 kubectl checks whether a resource supports `fieldValidation` and `dryRun` before it sends them.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass

@@ -5,8 +5,6 @@ message types and nothing is decoded, so the wire format is written directly. Th
 grouped by message.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any
 

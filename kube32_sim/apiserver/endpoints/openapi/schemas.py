@@ -5,8 +5,6 @@ OpenAPI 3.0 needs plain types, defaults, and an `allOf` around any reference tha
 no `oneOf` and no defaults.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Literal
 

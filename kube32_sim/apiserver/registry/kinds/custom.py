@@ -1,7 +1,5 @@
 """Keep a custom resource consistent with a CRD that changes during the write."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apiserver.registry.write import KindHook, Write
 

@@ -1,7 +1,5 @@
 """Replace the Wasm modules in pods and pod templates with digests, and store each module once as a Blob."""
 
-from __future__ import annotations
-
 import re
 from base64 import b64decode, b64encode
 from contextlib import suppress

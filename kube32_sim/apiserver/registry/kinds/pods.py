@@ -1,7 +1,5 @@
 """Bind a pod to a node in the write that creates it, as kube32 does."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Protocol
 

@@ -1,7 +1,5 @@
 """Allocate the cluster IPs and node ports of Services."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.errors import ApiError, collect_field_errors, invalid
 from kube32_sim.apimachinery.group_resources import IP_ADDRESSES, SERVICE_CIDRS, SERVICES

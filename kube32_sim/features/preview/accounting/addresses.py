@@ -1,7 +1,5 @@
 """Find the nodes that run out of pod IP addresses before they reach their pod limit, which no scheduler checks."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from ipaddress import IPv4Address, IPv4Network

@@ -1,7 +1,5 @@
 """Turn the census of an experiment into warnings about side effects, and about the pods that the copy leaves out."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from kube32_sim.apimachinery.meta import get_controller_of, get_namespaced_name

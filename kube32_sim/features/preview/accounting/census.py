@@ -1,7 +1,5 @@
 """Put every pod of the copy into exactly one class, according to what the current experiment has done to it."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from enum import Enum, auto

@@ -1,7 +1,5 @@
 """Find the nodes that the real control plane runs on. That of the copy runs on none, and so never fails."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection
 

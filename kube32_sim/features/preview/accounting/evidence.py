@@ -4,8 +4,6 @@ The copy's nodes, registries and provisioners always work. Where the real ones d
 claims and workloads usually shows it.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
 from functools import cached_property

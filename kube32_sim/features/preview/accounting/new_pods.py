@@ -1,7 +1,5 @@
 """Find reasons why a new pod that runs in the copy might be rejected or fail to start in the real cluster."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterator
 from functools import cached_property, partial

@@ -1,7 +1,5 @@
 """Find nodes that are Ready, and therefore get pods, although there are signs that they cannot run them."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Decide whether the copy follows what would happen to a pod, from the state of the pod and of its node."""
 
-from __future__ import annotations
-
 from enum import Enum
 from math import inf
 

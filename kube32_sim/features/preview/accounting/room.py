@@ -1,7 +1,5 @@
 """Check whether there is room for the pods that a real cluster may schedule later, unlike the copy."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from contextlib import suppress

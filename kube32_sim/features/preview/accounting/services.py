@@ -1,7 +1,5 @@
 """Report the Services that a change leaves without endpoints, and the new Services that never get any."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 
 from kube32_sim.apimachinery.group_resources import CRON_JOBS, ENDPOINT_SLICES, ENDPOINTS, PODS, SERVICES

@@ -3,8 +3,6 @@
 The API does not list them. The flags of a self-hosted kube-apiserver do, and otherwise some plugins leave traces.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Track the pods that others depend on: those behind a Service, and the controllers of volumes."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass

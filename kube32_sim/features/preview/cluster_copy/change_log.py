@@ -1,7 +1,5 @@
 """Record the pods that a simulation creates and deletes, and the scheduler's reasons for each decision."""
 
-from __future__ import annotations
-
 from collections import defaultdict, deque
 from collections.abc import Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Define the temporary control plane that a preview runs. `cluster.preview` implements it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from typing import Protocol

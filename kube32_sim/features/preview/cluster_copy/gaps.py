@@ -1,7 +1,5 @@
 """Find what the real cluster has and its copy lacks, so that the copy can stand in for it or warn about it."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 A preview calls no webhook, but the difference between a running pod and its template shows the result.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from copy import deepcopy
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Write a cluster's objects directly into the store of its copy, and stand in for those that could not be read."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress

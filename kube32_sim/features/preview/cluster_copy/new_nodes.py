@@ -1,7 +1,5 @@
 """Add nodes to the copy that are like existing ones, with everything that such a node brings along."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto

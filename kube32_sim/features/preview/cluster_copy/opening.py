@@ -1,7 +1,5 @@
 """Create, load and close the copy of a cluster."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 

@@ -4,8 +4,6 @@ An export often lacks ReplicaSets, ControllerRevisions or the workloads themselv
 template hashes differently.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from copy import deepcopy

@@ -1,7 +1,5 @@
 """Replace pods that have had no room on their boards, so that they can be scheduled to others."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 

@@ -1,7 +1,5 @@
 """Classify pods by their state, and by what happens to them when they lose their node."""
 
-from __future__ import annotations
-
 import re
 
 import orjson

@@ -1,7 +1,5 @@
 """Decide when the copy retries the pods that have had no room on their nodes."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Iterable
 from contextlib import asynccontextmanager
 from enum import Enum, auto

@@ -3,8 +3,6 @@
 Only what `scope` selects is at work, and a node gets a kubelet only once one of its pods changes.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter, defaultdict
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Sequence

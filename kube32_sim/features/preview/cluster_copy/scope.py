@@ -4,8 +4,6 @@ The cost of a preview must depend on the size of the change, not of the cluster.
 at rest until those change, and kubelets leave running pods alone.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
 from itertools import chain

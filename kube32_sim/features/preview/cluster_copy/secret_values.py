@@ -4,8 +4,6 @@ The author of a manifest may not be allowed to read them, and the manifest's scr
 the copy, in any encoding.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from kube32_sim.apimachinery.resources import ResourceType

@@ -1,7 +1,5 @@
 """Do what the real cluster's webhooks, operators and programs would, and note each assumption for the user."""
 
-from __future__ import annotations
-
 from copy import deepcopy
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Find the pods that are bound to a node that has had no room for them."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 
 from kube32_sim.apimachinery.group_resources import PODS

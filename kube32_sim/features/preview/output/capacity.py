@@ -1,7 +1,5 @@
 """Format the answers of --how-many, --survive, --drain and --nodes-needed as tables, JSON or YAML."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from kube32_sim.apimachinery.output.terminal import (

@@ -1,7 +1,5 @@
 """Format the changes that would make a pod fit as a table, JSON or YAML."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from typing import Any

@@ -3,8 +3,6 @@
 Names and messages are untrusted. Tables escape unprintable characters, and JSON and YAML escape all non-ASCII.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 

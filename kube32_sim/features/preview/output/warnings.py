@@ -1,7 +1,5 @@
 """Format warnings: all of them for `-o wide`, JSON and YAML, and a few short lines for the default output."""
 
-from __future__ import annotations
-
 import re
 import sys
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """Apply `--strict` and `--firmware` to a state, or warn about the pods that fit only without the Wasm runtime."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from copy import deepcopy

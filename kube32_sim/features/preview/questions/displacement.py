@@ -1,7 +1,5 @@
 """Find out what becomes of the pods that `--drain` or `--survive` takes from their nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 
 from kube32_controllers.upstream.statefulset.identity import REVISION_LABEL

@@ -1,7 +1,5 @@
 """Answer `--drain` with the requests of `kubectl drain --ignore-daemonsets --delete-emptydir-data`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 

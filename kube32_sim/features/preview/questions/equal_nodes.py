@@ -1,7 +1,5 @@
 """Find the nodes that differ only in their names, so that the failure of one stands for that of the others."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Hashable

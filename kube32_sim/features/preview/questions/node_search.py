@@ -1,7 +1,5 @@
 """Search for the fewest nodes with which all pods run, by adding nodes to the copy in trials."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """Answer `--nodes-needed`: add nodes like the existing ones to the copy until all pending pods run."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -4,8 +4,6 @@ The copy runs one order. A cluster's order depends on generated names, and on th
 Other orders are tried with the scheduler alone, which is much quicker than a trial.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import islice

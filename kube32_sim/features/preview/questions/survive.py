@@ -4,8 +4,6 @@ A failed node stops sending heartbeats. The controllers notice, taint it, evict 
 remains in the cluster throughout. DaemonSet pods and static pods are lost with their node.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Hashable, Iterable, Sequence
 from dataclasses import dataclass

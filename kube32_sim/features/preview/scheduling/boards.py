@@ -1,7 +1,5 @@
 """Work out the type of a board, and what it would report without some of its pods."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Add and remove hypothetical pods in a scheduler cache. Searches use this, because a simulation is too slow."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager

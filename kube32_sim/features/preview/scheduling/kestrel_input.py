@@ -1,7 +1,5 @@
 """Translate a cluster for Kestrel, and reject or warn about everything that Kestrel does not model."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress

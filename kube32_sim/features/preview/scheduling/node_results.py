@@ -1,7 +1,5 @@
 """Describe the filter result and score of each node for a pod."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Hashable
 
 from kube32_sim.apimachinery.types import JsonObject

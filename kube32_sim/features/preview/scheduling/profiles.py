@@ -1,7 +1,5 @@
 """Choose the scheduler and the controllers of a preview, and load a cluster into that scheduler for a search."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from kube32_sim.apimachinery.meta import get_name, get_namespaced_name, get_revision

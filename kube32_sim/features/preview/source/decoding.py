@@ -4,8 +4,6 @@ The kinds that the scheduler and pod admission read have their own types here, b
 double the time that the preview of a single pod takes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from copy import deepcopy
 from difflib import get_close_matches

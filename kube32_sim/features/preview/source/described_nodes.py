@@ -3,8 +3,6 @@
 A preview starts a node's kubelet only once a pod is bound to it, and the scheduler needs the node's status before that.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from copy import deepcopy
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """List the kinds that a preview reads in addition to nodes and pods."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.group_resources import (
     DAEMONSETS,
     DEPLOYMENTS,

@@ -1,7 +1,5 @@
 """Read the state from the store of the server that received a SchedulingPreview."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from kube32_sim.apimachinery.group_resources import NODES, PODS

@@ -1,7 +1,5 @@
 """Load the initial state of a preview from a running cluster or a file. A cluster only receives GET requests."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace

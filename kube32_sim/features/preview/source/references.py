@@ -1,7 +1,5 @@
 """Find the objects that a pod needs. Manifests are inspected before validation, so any field may have any type."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 

@@ -3,8 +3,6 @@
 `snapshot save` copies the annotation to the header of the file.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import fields
 

@@ -4,8 +4,6 @@ Bootstrap objects, Events, discovered Devices, and the Nodes and Leases that `--
 policy, unless that would undo a user's edit. `Skip` also keeps those from which the snapshot was saved.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from enum import StrEnum
 

@@ -5,8 +5,6 @@ kube32 has no ReplicaSet controller: a Deployment owns its pods directly. It als
 Nodes get the annotation that `kubelet.takeover.imported_nodes` reads.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ managedFields say who has set each field. They do not say who has removed one or
 of Nodes and of the default StorageClass are also compared with those that the server has given them.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 import orjson

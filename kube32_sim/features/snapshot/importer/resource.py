@@ -4,8 +4,6 @@ The parts of one import share a name. Each is validated and staged on arrival. N
 arrives, and only if all parts are valid. An abandoned import times out or is evicted by newer ones.
 """
 
-from __future__ import annotations
-
 import asyncio
 import zlib
 from collections import Counter

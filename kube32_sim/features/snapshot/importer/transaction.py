@@ -4,8 +4,6 @@ CustomResourceDefinitions are stored first so that their types are served. The m
 remaining objects in one `bulk_write`. With etcd, other replicas see the writes one by one.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable, Collection, Sequence

@@ -4,8 +4,6 @@ The source cluster already accepted these objects, so admission and most validat
 the store and controllers are checked: a served type, the schema, valid metadata, and `check_invariants`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from itertools import islice

@@ -3,8 +3,6 @@
 The original cluster's webhook would take the copy's requests for real ones, and would see the objects in them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import orjson

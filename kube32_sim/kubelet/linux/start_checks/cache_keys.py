@@ -3,8 +3,6 @@
 Checking every pod would make its start about a tenth slower. Only results without any finding are cached.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import orjson

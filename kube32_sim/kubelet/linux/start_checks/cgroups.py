@@ -1,7 +1,5 @@
 """Check that runc can work within the limits of a pod's or a container's cgroup. All functions are pure."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from kube32_sim.apimachinery.quantity import parse_value

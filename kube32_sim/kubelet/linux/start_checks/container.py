@@ -1,7 +1,5 @@
 """Check that a container can be configured, created and started, once its image is present. All functions are pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 

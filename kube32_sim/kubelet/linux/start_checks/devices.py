@@ -1,7 +1,5 @@
 """Check that the devices which a pod claims are reserved for it."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.resource.pod_claims import is_reserved_for, list_claim_references

@@ -3,8 +3,6 @@
 All paths are clean and absolute. Those within a volume count from the volume's root.
 """
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Iterator, Mapping, Sequence

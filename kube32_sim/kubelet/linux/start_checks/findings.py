@@ -1,7 +1,5 @@
 """The results of the start checks."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from kube32_sim.kubelet.runtime.interface import START_ERROR

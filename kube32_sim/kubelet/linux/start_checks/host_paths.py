@@ -1,7 +1,5 @@
 """Check the types of `hostPath` volumes against what every Linux node has. All functions are pure."""
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Iterable, Iterator, Mapping
 

@@ -1,7 +1,5 @@
 """Read the API objects that the start checks need, so that the checks themselves are pure."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NamedTuple
 

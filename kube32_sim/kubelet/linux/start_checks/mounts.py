@@ -1,7 +1,5 @@
 """Make a container's mounts one after another, as runc does, and find those that Linux refuses."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Iterator, Sequence

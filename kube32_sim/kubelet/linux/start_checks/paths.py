@@ -1,7 +1,5 @@
 """Work with the absolute paths of Linux, whatever system the simulator runs on."""
 
-from __future__ import annotations
-
 import posixpath
 from functools import lru_cache
 

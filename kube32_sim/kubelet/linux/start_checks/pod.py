@@ -1,7 +1,5 @@
 """Run the start checks of a pod in the order of a real start, and sort their findings."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field, replace
 

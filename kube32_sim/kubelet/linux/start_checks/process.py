@@ -1,7 +1,5 @@
 """Check that runc and Linux can start a container's process among its mounted files. All functions are pure."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Iterator, Mapping, Sequence

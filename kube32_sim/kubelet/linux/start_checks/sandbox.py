@@ -1,7 +1,5 @@
 """Check that the kubelet and containerd can create a pod's sandbox. All functions are pure."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 

@@ -1,7 +1,5 @@
 """Check the security context of a sandbox or a container. All functions are pure."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

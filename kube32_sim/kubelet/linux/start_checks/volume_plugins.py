@@ -1,7 +1,5 @@
 """Check what the kubelet's volume plugins need in order to set a volume up. All functions are pure."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 

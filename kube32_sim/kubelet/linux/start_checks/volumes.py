@@ -1,7 +1,5 @@
 """Check that the sources of a pod's volumes exist, and that its PersistentVolumes are attached and can be mounted."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import get_name, get_nested, has_controller
 from kube32_sim.apimachinery.types import JsonObject

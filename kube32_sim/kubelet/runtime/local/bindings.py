@@ -4,8 +4,6 @@ Many permissions can change a pod's labels, annotations or images, or add an eph
 a command onto the host.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial

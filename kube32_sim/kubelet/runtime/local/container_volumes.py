@@ -1,7 +1,5 @@
 """Create and update the files of the volumes that one local program mounts."""
 
-from __future__ import annotations
-
 import os
 import posixpath
 from collections.abc import Callable, Mapping, Sequence

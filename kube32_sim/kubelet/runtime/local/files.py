@@ -1,7 +1,5 @@
 """Put a pod's volumes into the cluster's temporary directory. No path from a manifest may lead out of it."""
 
-from __future__ import annotations
-
 import os
 import posixpath
 import tempfile

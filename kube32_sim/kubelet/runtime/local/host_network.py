@@ -1,7 +1,5 @@
 """Connect to the programs that share the host's network, and explain clashes between their ports."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import socket

@@ -1,7 +1,5 @@
 """Give a pod its own loopback interface, from which only the API server can be reached."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import socket

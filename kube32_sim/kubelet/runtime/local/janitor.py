@@ -1,7 +1,5 @@
 """Make sure that a cluster's programs and files end with its server, even if the supervisors are killed too."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import shlex

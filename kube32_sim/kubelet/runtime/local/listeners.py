@@ -3,8 +3,6 @@
 The pytest plugin asks this while a test may have mocked `open` or `os.listdir`, so it uses neither.
 """
 
-from __future__ import annotations
-
 import socket
 import struct
 import sys

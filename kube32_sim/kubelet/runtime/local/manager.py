@@ -1,7 +1,5 @@
 """Hold a cluster's rules for local programs, and keep track of their processes and files."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from collections.abc import Callable, Iterable, Sequence

@@ -1,7 +1,5 @@
 """Send a local program's HTTP and TCP probes and its HTTP hooks, in real time."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import ssl

@@ -1,7 +1,5 @@
 """Start a supervisor (see `helper/supervisor.py`), and pass on its program's output and result."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """Run one attempt of a container as a process on the host."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

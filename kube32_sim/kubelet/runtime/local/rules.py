@@ -1,7 +1,5 @@
 """Validate the rules that select local programs, from `run_locally` or from the file of `--local-programs`."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Collection, Mapping
 from pathlib import Path

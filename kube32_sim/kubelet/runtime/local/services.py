@@ -1,7 +1,5 @@
 """Decide which Service names resolve for local programs. All functions are pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 

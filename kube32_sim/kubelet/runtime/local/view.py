@@ -1,7 +1,5 @@
 """Describe the files that a program sees if it has namespaces, and what it lacks if it has none."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

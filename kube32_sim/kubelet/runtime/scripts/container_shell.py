@@ -1,7 +1,5 @@
 """Run commands among the files of one attempt: exec probes, lifecycle hooks and `exec` requests."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 from math import inf

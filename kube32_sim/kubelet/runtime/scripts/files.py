@@ -1,7 +1,5 @@
 """Create the files, the user and the environment of a container from its manifest and the table of stock images."""
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Mapping
 from functools import cache

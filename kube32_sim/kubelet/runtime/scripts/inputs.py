@@ -1,7 +1,5 @@
 """The variables and files that a container gets from the API."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Decide from the cluster's objects where a script's request leads, as CoreDNS and kube-proxy would."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Run a container's own command, or the script that stands in for it, in the simulated shell."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Container, Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """Fill ConfigMap, Secret, downward API and projected volumes as a kubelet does."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod import PROJECTED_VOLUME_TYPES

@@ -1,7 +1,5 @@
 """Run the sessions of a cluster on its clock, one at a time and in a fixed order."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The files and processes of one attempt."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@ Kestrel has no namespaces, so each pod carries its namespace as an extra label (
 label unless it applies to all namespaces. Terms are read with the parser of the `kubernetes` scheduler.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

@@ -7,8 +7,6 @@ that `kube32_sim.scheduler.kestrel.algorithm` lists.
 Charges count only on simulated boards. Any other board goes by requests, because we cannot know what a script charges.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import NamedTuple
 

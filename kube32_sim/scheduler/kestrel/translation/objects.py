@@ -1,7 +1,5 @@
 """Convert Nodes and Pods to Kestrel's model."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 

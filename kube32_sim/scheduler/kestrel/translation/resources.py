@@ -1,7 +1,5 @@
 """Compute CPU (in millicores) and memory (in bytes) of pods and nodes the way kube-scheduler does."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 

@@ -3,8 +3,6 @@
 These fields do not matter once a pod is bound. Required inter-pod affinity is checked in `affinity`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

@@ -3,8 +3,6 @@
 The search is depth-first, like upstream's, so earlier requests get earlier devices and earlier alternatives.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence, Set
 from typing import NamedTuple
 

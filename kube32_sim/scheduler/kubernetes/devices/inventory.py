@@ -1,7 +1,5 @@
 """Index the devices that ResourceSlices offer, and those that ResourceClaims hold."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 

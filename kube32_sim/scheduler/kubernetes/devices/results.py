@@ -1,7 +1,5 @@
 """Convert the result of a device search to a ResourceClaim's `status.allocation`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from kube32_sim.apimachinery.types import JsonObject

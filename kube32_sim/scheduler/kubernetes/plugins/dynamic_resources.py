@@ -1,7 +1,5 @@
 """The DynamicResources plugin. It is imported for the first pod that has resource claims, because it loads CEL."""
 
-from __future__ import annotations
-
 import numpy as np
 
 from kube32_sim.apimachinery.meta import has_controller

@@ -1,7 +1,5 @@
 """The NodeUnschedulable, NodeName, TaintToleration and NodeAffinity plugins."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from kube32_sim.kestrel.filters import tolerates

@@ -1,7 +1,5 @@
 """The NodePorts, NodeResourcesFit, NodeResourcesBalancedAllocation and ImageLocality plugins."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 import numpy as np

@@ -1,7 +1,5 @@
 """The PodTopologySpread plugin, including the default constraints."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from math import log
 

@@ -1,7 +1,5 @@
 """The NodeVolumeLimits plugin: a CSINode limits how many volumes of each driver its node can attach."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterator
 

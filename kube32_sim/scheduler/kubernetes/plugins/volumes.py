@@ -1,7 +1,5 @@
 """The VolumeRestrictions, VolumeBinding and VolumeZone plugins."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import orjson

@@ -15,8 +15,6 @@ Strings can refer to `$id` (unique to the run), `$name`, `$namespace`, `$collect
 gets its own values.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from contextlib import closing

@@ -4,8 +4,6 @@ In a template, `!one` picks an item of a list, `!mostly` usually picks the first
 concatenates all. A key that ends in `~` is usually omitted. `scenario.py` describes the fields of the result.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from pathlib import Path
 from random import Random

@@ -1,7 +1,5 @@
 """Serve a conversion webhook that misbehaves as the `fault` field of each object requests."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor

@@ -4,8 +4,6 @@ Each random cluster is a namespace with its own nodes, so that all share one con
 `KUBE32_SIM_PREVIEW_CHANGES` to the number of changes, and `KUBE32_SIM_PREVIEW_SEED` to vary them.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """Test that heartbeats and Event counts are put off during an advance, and that no client can tell."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """Test the default clock, which follows the host's date and can be advanced."""
 
-from __future__ import annotations
-
 import asyncio
 import time  # noqa: TID251 - to move the host's date
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Test that an advance skips idle time, and that the result equals that of firing every timer."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import Awaitable, Callable

@@ -1,7 +1,5 @@
 """Test the ticking clock and the options that set a clock's speed and start time."""
 
-from __future__ import annotations
-
 import asyncio
 from datetime import UTC, datetime
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Test that a workload does not recount its pods after each of many timers that fire together."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.client import DEPLOYMENTS, REPLICA_SETS

@@ -1,7 +1,5 @@
 """`advance`, `settle` and `wait_for` with virtual and real clocks."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from datetime import timedelta
 from typing import Any

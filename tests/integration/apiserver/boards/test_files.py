@@ -1,7 +1,5 @@
 """Tests for the ranges of a firmware image, and for the files of a simulated board."""
 
-from __future__ import annotations
-
 from functools import partial
 from hashlib import sha256
 

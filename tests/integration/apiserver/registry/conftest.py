@@ -1,7 +1,5 @@
 """In-process cluster fixtures with a virtual clock and no workload controllers."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from pathlib import Path
 

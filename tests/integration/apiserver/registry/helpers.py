@@ -1,7 +1,5 @@
 """Requests for the registry, and a disk that can fail."""
 
-from __future__ import annotations
-
 import sqlite3
 import threading
 

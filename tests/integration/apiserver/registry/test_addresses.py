@@ -1,7 +1,5 @@
 """Test the IPAddress and ServiceCIDR objects that back Service IP allocation."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable
 from typing import Any
 

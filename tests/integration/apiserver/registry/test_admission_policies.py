@@ -1,7 +1,5 @@
 """Test which requests admission policies apply to, and when policies are compiled."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError

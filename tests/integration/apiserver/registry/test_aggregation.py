@@ -1,7 +1,5 @@
 """Test ClusterRole aggregation."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject

@@ -1,7 +1,5 @@
 """Test namespace deletion when admission denies deleting its contents."""
 
-from __future__ import annotations
-
 from kube32_sim.client import CONFIG_MAPS, NAMESPACES
 from kube32_sim.cluster.engine import Engine
 from tests.support.apiserver import POLICY_BINDINGS, enforce_policy, list_names

@@ -1,7 +1,5 @@
 """Test `ensure_deleted` when another client deleted the object first."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apiserver.registry.deletion import ensure_deleted

@@ -1,7 +1,5 @@
 """Test which webhooks and policies see the writes that the API server makes on behalf of a CRD."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError

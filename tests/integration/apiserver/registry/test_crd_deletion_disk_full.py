@@ -1,7 +1,5 @@
 """Test CRD deletion while the SQLite store's disk is full."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apiserver.registry import custom_types

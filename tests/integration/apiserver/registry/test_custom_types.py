@@ -1,7 +1,5 @@
 """Test the lifecycle, names, versions and validation of CRDs and their custom resources."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Test finalizers, graceful pod deletion, deletecollection and concurrent deletes."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Test concurrent scheduling and Service allocation by two servers that share one etcd."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Sequence
 

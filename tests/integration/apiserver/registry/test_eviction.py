@@ -1,7 +1,5 @@
 """Test the pod eviction subresource and its use of PodDisruptionBudgets."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

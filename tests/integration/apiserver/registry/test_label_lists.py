@@ -1,7 +1,5 @@
 """Check that optimized label selector lists match a full scan."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """Test a replica whose watch of etcd has not yet delivered another replica's writes."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 from collections.abc import AsyncIterator
 from hashlib import sha256

@@ -1,7 +1,5 @@
 """Test pagination, continue tokens and lists at exact revisions."""
 
-from __future__ import annotations
-
 import base64
 from typing import Any
 

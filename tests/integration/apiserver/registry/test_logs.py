@@ -1,7 +1,5 @@
 """Test container selection and log options for pod logs."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

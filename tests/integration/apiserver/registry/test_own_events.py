@@ -1,7 +1,5 @@
 """Test that the shorter write path for the simulator's own Events has the same results as the regular one."""
 
-from __future__ import annotations
-
 from copy import deepcopy
 from unittest.mock import patch
 

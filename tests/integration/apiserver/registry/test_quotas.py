@@ -1,7 +1,5 @@
 """Test admission for ResourceQuotas, LimitRanges and claim expansion."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Awaitable
 from typing import Any

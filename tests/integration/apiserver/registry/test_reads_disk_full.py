@@ -1,7 +1,5 @@
 """Test HTTP reads and node health while the SQLite store cannot be written."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
 

@@ -1,7 +1,5 @@
 """Check that derived state stays correct when the SQLite store rolls back writes."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Any

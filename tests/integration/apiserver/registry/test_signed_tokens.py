@@ -1,7 +1,5 @@
 """Test the signing and verification of ServiceAccount tokens."""
 
-from __future__ import annotations
-
 import base64
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Test rules that depend on the order in which the registry runs a strategy's steps."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError

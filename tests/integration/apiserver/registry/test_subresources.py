@@ -1,7 +1,5 @@
 """Test the binding, scale and status subresources."""
 
-from __future__ import annotations
-
 import asyncio
 import copy
 from typing import Any

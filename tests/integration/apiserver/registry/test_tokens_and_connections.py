@@ -1,7 +1,5 @@
 """Test token requests, connect subresources, legacy bindings and local access reviews."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

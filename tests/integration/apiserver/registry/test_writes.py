@@ -1,7 +1,5 @@
 """Test the registry's write path: step order, dry runs, conflicts, names and preconditions."""
 
-from __future__ import annotations
-
 import asyncio
 import copy
 from collections.abc import Callable

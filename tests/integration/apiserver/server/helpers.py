@@ -1,7 +1,5 @@
 """Start API servers with lowered limits and inspect their state."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """Test how the server accepts connections, in each event loop."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import socket

@@ -1,7 +1,5 @@
 """Test resistance to malformed and forged tokens, proxy headers, path traversal and request smuggling."""
 
-from __future__ import annotations
-
 import base64
 import json
 from collections.abc import AsyncIterator

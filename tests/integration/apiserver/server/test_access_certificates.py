@@ -1,7 +1,5 @@
 """Test client certificate authentication and its interaction with tokens."""
 
-from __future__ import annotations
-
 import asyncio
 import http.client
 import json

@@ -1,7 +1,5 @@
 """Test that files, listen addresses, token comparison and response headers expose nothing sensitive."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from pathlib import Path

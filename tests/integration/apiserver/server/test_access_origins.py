@@ -1,7 +1,5 @@
 """Test the Host and Origin checks that protect a local server from web pages."""
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """Test that tokens and Secret data never appear in logs, events, metrics or error responses."""
 
-from __future__ import annotations
-
 import base64
 import json
 import logging

@@ -1,7 +1,5 @@
 """Test `--enable-admission-plugins`, `--disable-admission-plugins` and the ServiceAccount key options."""
 
-from __future__ import annotations
-
 from functools import partial
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Test the OpenAPI and discovery documents over HTTP."""
 
-from __future__ import annotations
-
 import gzip
 import json
 from datetime import UTC, datetime, timedelta

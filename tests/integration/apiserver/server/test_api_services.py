@@ -1,7 +1,5 @@
 """Test that aggregated APIServices are stored but their requests are not forwarded."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

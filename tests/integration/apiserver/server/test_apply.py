@@ -1,7 +1,5 @@
 """Test server-side apply and managed fields over HTTP."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Test that a ServiceAccount can impersonate only the node that its pod runs on."""
 
-from __future__ import annotations
-
 import pytest
 from multidict import CIMultiDict, CIMultiDictProxy
 

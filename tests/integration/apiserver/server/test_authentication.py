@@ -1,7 +1,5 @@
 """Authentication with token files and ServiceAccount tokens, anonymous access and impersonation."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """RBAC over HTTP: request attributes, denials, escalation checks, impersonation, reviews and tokens."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from functools import partial
 from pathlib import Path

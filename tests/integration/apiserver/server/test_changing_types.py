@@ -1,7 +1,5 @@
 """CRDs that change or are deleted while an admission webhook call is in flight."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject

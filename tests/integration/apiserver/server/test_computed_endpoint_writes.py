@@ -1,7 +1,5 @@
 """Endpoints and EndpointSlices are computed, so every write is rejected regardless of its body."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from typing import Any
 

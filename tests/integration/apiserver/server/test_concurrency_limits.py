@@ -1,7 +1,5 @@
 """Limits on in-flight requests, request duration, watches, connections and watch backlogs."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from contextlib import AsyncExitStack

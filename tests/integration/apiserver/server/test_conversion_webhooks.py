@@ -1,7 +1,5 @@
 """Test a CRD whose conversion webhook renames `spec.size` in v1 to `spec.count` in v2."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 

@@ -1,7 +1,5 @@
 """Requests for a custom resource follow the rules of the requested version."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject

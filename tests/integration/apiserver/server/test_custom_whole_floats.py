@@ -1,7 +1,5 @@
 """Test where a number such as `2.0` in a custom object is a float, as verified against kube-apiserver."""
 
-from __future__ import annotations
-
 import orjson
 import pytest
 

@@ -1,7 +1,5 @@
 """Every response has the cluster's time in its Date header, because boards have no clock of their own."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from email.utils import formatdate, parsedate_to_datetime
 

@@ -1,7 +1,5 @@
 """With SQLite storage, bookmarks and lists never expose a write before it is durable."""
 
-from __future__ import annotations
-
 import asyncio
 import sqlite3
 import threading

@@ -1,7 +1,5 @@
 """Tests for request and response encodings other than plain JSON."""
 
-from __future__ import annotations
-
 import gzip
 import json
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """Tests for the exec and attach protocols."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from base64 import b64decode, b64encode

@@ -1,7 +1,5 @@
 """Fuzz API requests and check for server errors, dropped watchers and store corruption."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

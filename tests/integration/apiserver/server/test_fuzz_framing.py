@@ -1,7 +1,5 @@
 """Fuzz HTTP framing and check for server errors and leaked connections or tasks."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import random

@@ -1,7 +1,5 @@
 """Tests for manifests that the kube32 profile accepts and the kubernetes profile rejects."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

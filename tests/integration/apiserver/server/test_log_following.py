@@ -1,7 +1,5 @@
 """Tests for reading and following container logs over HTTP."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Coroutine
 from typing import Any

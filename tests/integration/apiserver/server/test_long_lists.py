@@ -1,7 +1,5 @@
 """Tests for streaming large list responses in chunks."""
 
-from __future__ import annotations
-
 import gzip
 import json
 from collections.abc import Iterator

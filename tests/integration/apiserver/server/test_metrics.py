@@ -1,7 +1,5 @@
 """Tests for the Prometheus metrics at `/metrics`."""
 
-from __future__ import annotations
-
 import json
 import re
 

@@ -1,7 +1,5 @@
 """Tests for the fixed limits on request bodies and objects."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 

@@ -1,7 +1,5 @@
 """Test validating and mutating admission policies over HTTP."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject

@@ -1,7 +1,5 @@
 """Check that repeated requests do not repeat work or leave garbage."""
 
-from __future__ import annotations
-
 import gc
 from unittest.mock import patch
 

@@ -1,7 +1,5 @@
 """Test the size limits on request bodies, objects, URLs and headers."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

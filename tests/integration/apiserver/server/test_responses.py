@@ -1,7 +1,5 @@
 """Test status codes, headers, content negotiation and HTTP protocol handling."""
 
-from __future__ import annotations
-
 import asyncio
 import gzip
 import json

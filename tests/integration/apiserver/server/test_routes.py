@@ -1,7 +1,5 @@
 """Test that the route of one request is not reused for a request that must be handled differently."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery import paths

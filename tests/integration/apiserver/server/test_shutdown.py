@@ -1,7 +1,5 @@
 """Test that the server shuts down promptly and completes responses in progress."""
 
-from __future__ import annotations
-
 import asyncio
 import signal
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Test that HTTP watches deliver every event exactly once, and how they start and end."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """Test TLS serving, certificate trust and handshake errors."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import json

@@ -1,7 +1,5 @@
 """Test how the web UI's static files are served and secured."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Behavior observed on kube-apiserver that the recorded conformance cases do not cover."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

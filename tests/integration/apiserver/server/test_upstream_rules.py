@@ -1,7 +1,5 @@
 """Test admission, subresource and deletion rules that were verified against kube-apiserver."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """Test unreachable webhooks, invalid responses, and writes that race with webhook calls."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import json

@@ -1,7 +1,5 @@
 """The simulator accepts and rejects the same replies of webhooks as kube-apiserver does."""
 
-from __future__ import annotations
-
 import pytest
 from aiohttp import web
 

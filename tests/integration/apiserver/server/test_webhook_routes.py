@@ -1,7 +1,5 @@
 """Test `--webhook-route`, and admission webhooks whose Service selects simulated pods."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.client import CONFIG_MAPS, PODS, SERVICES

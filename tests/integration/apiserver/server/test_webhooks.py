@@ -1,7 +1,5 @@
 """Test admission webhook matching, requests and responses over HTTPS."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject

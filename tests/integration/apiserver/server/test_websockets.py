@@ -1,7 +1,5 @@
 """Tests for watches and logs over WebSockets, and for following what a container writes."""
 
-from __future__ import annotations
-
 from base64 import b64encode, urlsafe_b64encode
 from collections.abc import AsyncIterator
 from pathlib import Path

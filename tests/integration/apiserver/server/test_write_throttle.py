@@ -1,7 +1,5 @@
 """Check that writes are limited per event loop iteration so that neither they nor the reads starve."""
 
-from __future__ import annotations
-
 from contextlib import AsyncExitStack
 
 from kube32_sim.cluster.engine import Engine

@@ -1,7 +1,5 @@
 """Test `assert_object` against stored objects."""
 
-from __future__ import annotations
-
 from unittest import mock
 
 import pytest

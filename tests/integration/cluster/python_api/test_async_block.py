@@ -4,8 +4,6 @@ The shared clock needs a process of its own, so its tests are in tests/installed
 and tests/e2e/testing/test_shared_clock.py.
 """
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import unittest

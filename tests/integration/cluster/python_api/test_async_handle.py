@@ -1,7 +1,5 @@
 """Use a cluster through `async with Cluster()`, and copy one through either handle."""
 
-from __future__ import annotations
-
 import asyncio
 import pickle
 from pathlib import Path

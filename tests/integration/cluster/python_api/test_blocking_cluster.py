@@ -1,7 +1,5 @@
 """The synchronous API: `with Cluster(...) as cluster`."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import socket

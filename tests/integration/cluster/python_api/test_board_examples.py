@@ -1,7 +1,5 @@
 """Test whole stories about boards through the fixture's methods, as a user would write them."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import pytest

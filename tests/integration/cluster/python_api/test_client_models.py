@@ -1,7 +1,5 @@
 """Test that the fixture accepts the models of the official client and of kubernetes_asyncio."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import UTC, datetime
 from typing import Any

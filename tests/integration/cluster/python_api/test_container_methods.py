@@ -1,7 +1,5 @@
 """Tests for the fixture methods that control containers and read their logs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import timedelta
 

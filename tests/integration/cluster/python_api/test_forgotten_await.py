@@ -1,7 +1,5 @@
 """A call of the awaitable handle that is never awaited fails the block."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import unittest

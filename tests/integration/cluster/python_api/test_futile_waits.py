@@ -1,7 +1,5 @@
 """Test that `wait_for` fails at once if, and only if, its condition can no longer be met."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 from typing import Any

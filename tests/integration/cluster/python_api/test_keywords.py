@@ -1,7 +1,5 @@
 """Test the error for a keyword-only argument that is passed by position."""
 
-from __future__ import annotations
-
 import inspect
 import re
 from collections.abc import Iterator

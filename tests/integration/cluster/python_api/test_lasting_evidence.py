@@ -1,7 +1,5 @@
 """Test that `events` and `logs` do not silently lose what a long test looks for."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

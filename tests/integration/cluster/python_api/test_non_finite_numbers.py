@@ -1,7 +1,5 @@
 """Test that the handle refuses NaN and infinity, which would otherwise become null."""
 
-from __future__ import annotations
-
 import math
 
 import pytest

@@ -1,7 +1,5 @@
 """List the public names, and check that no private type gets out through them."""
 
-from __future__ import annotations
-
 import builtins
 import dataclasses
 import inspect

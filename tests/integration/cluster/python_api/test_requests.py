@@ -1,7 +1,5 @@
 """Test the methods that select and disrupt the requests of clients, and that wait for clients to be quiet."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """Check that each fixture method works, or fails clearly, for every served type."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Test how the handle treats the test's own functions, and what they raise."""
 
-from __future__ import annotations
-
 import asyncio
 import copy
 import json

@@ -1,7 +1,5 @@
 """Test a wait that has both a name and labels."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim import ApiError

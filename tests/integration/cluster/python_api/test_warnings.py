@@ -1,7 +1,5 @@
 """Test the warnings about a handle's calls with which a test could pass falsely, and that their advice works."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 from unittest import mock

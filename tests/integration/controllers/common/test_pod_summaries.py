@@ -1,7 +1,5 @@
 """Test that a step of a workload does not read the pods that have not changed."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject

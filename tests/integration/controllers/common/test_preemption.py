@@ -1,7 +1,5 @@
 """Test what the scheduler's controller writes when a pod preempts others."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 
 import pytest

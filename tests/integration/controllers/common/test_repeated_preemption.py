@@ -1,7 +1,5 @@
 """Test that a preemption takes time if it evicts a victim's replacement, and that the user learns of the loop."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

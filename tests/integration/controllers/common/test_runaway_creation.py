@@ -1,7 +1,5 @@
 """Test that a huge workload stops at a limit with an Event, and that clients can still read and undo."""
 
-from __future__ import annotations
-
 import asyncio
 
 import aiohttp

@@ -1,7 +1,5 @@
 """Test the placement, retention and validation of DaemonSet pods."""
 
-from __future__ import annotations
-
 import pytest
 from kube32_controllers.kube32.daemonset import compute_revision_hash
 

@@ -1,7 +1,5 @@
 """Test that a DaemonSet leaves out the nodes on which the scheduler would leave its pods Pending."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim import Cluster

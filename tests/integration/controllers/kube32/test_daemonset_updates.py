@@ -1,7 +1,5 @@
 """Tests for DaemonSet updates (rules DS5 to DS8 and W1)."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Tests for Deployment pod creation and scale-down order."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests for pod ownership and cascading deletion of Deployments (rules D1 and D4)."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Test how a Deployment replaces outdated pods."""
 
-from __future__ import annotations
-
 import pytest
 from kube32_controllers.common.util.pod_control import compute_template_hash
 

@@ -1,7 +1,5 @@
 """Tests for the Deployment scale subresource (rule D8) and Deployment validation."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

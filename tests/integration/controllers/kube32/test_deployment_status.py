@@ -1,7 +1,5 @@
 """Test a Deployment's generation and availability."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.client import DEPLOYMENTS, QUOTAS

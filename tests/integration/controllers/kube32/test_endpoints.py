@@ -1,7 +1,5 @@
 """Tests for the addresses, ports and slicing of Endpoints and EndpointSlices."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Test the correctness and cost of Endpoints and EndpointSlices computed from Services and pods."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections import Counter

@@ -1,7 +1,5 @@
 """Test taint-based eviction from unreachable nodes (rules N13 to N22)."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

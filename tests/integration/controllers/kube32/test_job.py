@@ -1,7 +1,5 @@
 """Test Job parallelism, completion, failure and deletion."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 

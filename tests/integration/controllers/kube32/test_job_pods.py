@@ -1,7 +1,5 @@
 """Test how Jobs handle container restarts, lost nodes, and deleted or foreign pods."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject

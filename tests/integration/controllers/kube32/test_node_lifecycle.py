@@ -1,7 +1,5 @@
 """Test the timing of node failure detection, taints and recovery (rules N1 to N10)."""
 
-from __future__ import annotations
-
 import re
 from itertools import pairwise
 

@@ -3,8 +3,6 @@
 Downtime is simulated by advancing the virtual clock of a server without controllers or kubelets.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Test the node lifecycle with unusual Leases, nodes without kubelets and controller restarts."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Check that controllers complete interrupted work after a restart."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Test the admission plugins and controllers for CertificateSigningRequests."""
 
-from __future__ import annotations
-
 import base64
 from collections.abc import AsyncIterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Test the placement, adoption and validation of DaemonSet pods."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError

@@ -1,7 +1,5 @@
 """Test minReadySeconds, surges and revisions in DaemonSet updates."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.clock.timestamps import parse_time
 from kube32_sim.client import CONTROLLER_REVISIONS, DAEMONSETS, PODS
 from tests.support.rules.daemonsets import start, update, wait_for_rollout

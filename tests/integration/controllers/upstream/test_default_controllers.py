@@ -1,7 +1,5 @@
 """Test the node TTL controller, the ServiceCIDR controller and the legacy token cleaner."""
 
-from __future__ import annotations
-
 import base64
 from collections.abc import AsyncIterator
 

@@ -1,7 +1,5 @@
 """Test how a Deployment counts terminating and finished pods."""
 
-from __future__ import annotations
-
 from kube32_sim.client import PODS
 from tests.support.rules.deployments import TOO_LARGE, create, get, names, patch
 from tests.support.rules.environment import ClusterEnv, pods_of

@@ -1,7 +1,5 @@
 """Tests for Deployment rollouts (rules D5 and D7)."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.client import DEPLOYMENTS, PODS, REPLICA_SETS

@@ -1,7 +1,5 @@
 """Tests for Deployment generations, status and conditions (rules D6 and D7)."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, parse_time
 from kube32_sim.client import QUOTAS
 from tests.support.rules.deployments import (

@@ -1,7 +1,5 @@
 """Test stored Endpoints, and the distribution of pods over EndpointSlices."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -3,8 +3,6 @@
 The expected times and Events of `CASES` were observed on kube-controller-manager 1.34.
 """
 
-from __future__ import annotations
-
 import pytest
 from kube32_controllers.upstream.node_lifecycle import TaintEvictionController
 

@@ -1,7 +1,5 @@
 """Test Job defaults, parallelism, backoff and failure."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, parse_time

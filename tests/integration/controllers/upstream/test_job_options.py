@@ -1,7 +1,5 @@
 """Test Job suspension, deadlines, TTL, indexed completion, and failure and success policies."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

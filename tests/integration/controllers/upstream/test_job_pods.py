@@ -1,7 +1,5 @@
 """Test how Jobs count deleted, terminating and adopted pods."""
 
-from __future__ import annotations
-
 from kube32_sim.client import JOBS, PODS
 from tests.support.rules.environment import ClusterEnv, pods_of
 from tests.support.rules.jobs import BACKOFF, active, conditions, create, wait_for_ready_pod, wait_until_finished

@@ -1,7 +1,5 @@
 """Test taints, eviction and assumed Secrets under the `kubernetes` profile."""
 
-from __future__ import annotations
-
 import pytest
 from kube32_controllers.upstream.node_zones import ZoneRateLimiter
 

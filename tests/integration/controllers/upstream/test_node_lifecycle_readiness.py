@@ -1,7 +1,5 @@
 """Test when a lost node and its pods stop being ready, and when they recover."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery.clock.timestamps import parse_time

@@ -1,7 +1,5 @@
 """Test that a workload whose objects are deleted as soon as they exist cannot stop a virtual clock."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """Test endpoints, load balancers and published objects under the `kubernetes` profile."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 
 import pytest

@@ -1,7 +1,5 @@
 """Test the warning for an external kubelet that renews its Lease, but does not report its status again."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 import pytest

@@ -1,7 +1,5 @@
 """The `clocks/cluster` resource and its `advance` subresource over HTTP."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncIterator, Callable

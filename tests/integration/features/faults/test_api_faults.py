@@ -1,7 +1,5 @@
 """Tests for injected API faults as seen by an HTTP client."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncIterator
 from pathlib import Path

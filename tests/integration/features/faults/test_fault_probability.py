@@ -1,7 +1,5 @@
 """Test how fault rules select requests and record them in the transcript."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import pytest

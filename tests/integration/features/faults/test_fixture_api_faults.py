@@ -1,7 +1,5 @@
 """Test the fixture's `api_fault` with an HTTP client."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

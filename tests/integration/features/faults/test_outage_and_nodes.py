@@ -1,7 +1,5 @@
 """Test what an outage of the API does to a node whose kubelet is in another process."""
 
-from __future__ import annotations
-
 import aiohttp
 import pytest
 

@@ -1,7 +1,5 @@
 """A stream from an unreachable node, or one that a fault silences, stays open and delivers nothing."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """Test that a faked status gets a warning if it is overwritten, and none if it lasts."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Test that a server says so if it lacks a container's log."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import aiohttp

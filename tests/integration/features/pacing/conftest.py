@@ -1,7 +1,5 @@
 """Fixtures that observe and shorten the pauses of an advance."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery.clock.virtual import EPOCH

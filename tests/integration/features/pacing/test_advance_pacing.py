@@ -1,7 +1,5 @@
 """Test that an advance of a ticking clock lets programs react, and pauses only for them."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import subprocess

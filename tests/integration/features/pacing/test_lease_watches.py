@@ -1,7 +1,5 @@
 """Test that skipping time hides no renewal from a client that watches the nodes' Leases."""
 
-from __future__ import annotations
-
 import json
 from contextlib import suppress
 from http.client import HTTPResponse

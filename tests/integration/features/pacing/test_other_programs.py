@@ -4,8 +4,6 @@ A kubelet that must stay alive has a long timeout, which costs nothing because a
 A kubelet that must fail has a short one.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

@@ -1,7 +1,5 @@
 """Test that an advance takes only the reads during it for polls, and says whom it waits for."""
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Test that `wait_for` gives other programs real time, and only if there are any."""
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 import threading

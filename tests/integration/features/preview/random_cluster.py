@@ -1,7 +1,5 @@
 """Generate random clusters and pods for preview tests."""
 
-from __future__ import annotations
-
 import random
 
 from kube32_sim import ServeOptions

@@ -1,7 +1,5 @@
 """Generate small random cluster states for property tests of previews."""
 
-from __future__ import annotations
-
 import random
 
 from kube32_sim.apimachinery.types import JsonObject

@@ -1,7 +1,5 @@
 """Test the results, side effects, validation and authorization of the SchedulingPreview API."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """Tests that capacity estimates match placing pods one at a time."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.features.preview.questions.how_many.capacity import (

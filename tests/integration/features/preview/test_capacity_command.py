@@ -1,7 +1,5 @@
 """Tests for `kube32-sim preview` with `--explain`, `--how-many` and `--survive`."""
 
-from __future__ import annotations
-
 from functools import partial
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Tests for the output and exit codes of `kube32-sim preview`."""
 
-from __future__ import annotations
-
 import json
 import shlex
 import subprocess

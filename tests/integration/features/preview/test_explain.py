@@ -1,7 +1,5 @@
 """Tests that suggested changes make a pod fit and are minimal."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Tests that pods are scheduled to the nodes that the preview predicted."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Test previews of bare pods under Kestrel."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject

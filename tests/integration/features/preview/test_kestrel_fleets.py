@@ -1,7 +1,5 @@
 """Compare Kestrel's previews with its decisions, on random fleets of simulated boards."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 

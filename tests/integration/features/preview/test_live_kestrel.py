@@ -1,7 +1,5 @@
 """Tests that the live kestrel scheduler agrees with previews, including preemption."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Test that a preview ends, and gives the reason, if the cluster would replace pods forever."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests that compare the scheduler-only search for node and zone failures with brute force."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Test previews of manifests that are sent as text, as the dashboard sends them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import closing
 

@@ -1,7 +1,5 @@
 """Test that a trial leaves nothing behind that changes a later one."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from itertools import permutations
 

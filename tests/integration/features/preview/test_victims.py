@@ -1,7 +1,5 @@
 """Test that a preview lists every pod that a change would evict."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

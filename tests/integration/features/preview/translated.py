@@ -1,7 +1,5 @@
 """Convert Kestrel node and pod specs to equivalent Kubernetes objects."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

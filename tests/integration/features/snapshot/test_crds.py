@@ -1,7 +1,5 @@
 """Test saving custom resources, and importing CRDs that have incomplete status or invalid fields."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from copy import deepcopy
 from typing import Any

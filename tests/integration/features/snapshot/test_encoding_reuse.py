@@ -1,7 +1,5 @@
 """Test that an import reuses the validated bytes of objects that it does not modify."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Test that a kubelet script gets its node back from the simulated kubelet that a snapshot load started."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Test importing a real cluster's `kubectl get -A -o yaml` output and simulating from there."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Test what clients, controllers and a restarted server see of a load that is in progress."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 import sqlite3

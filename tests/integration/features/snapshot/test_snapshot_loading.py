@@ -1,7 +1,5 @@
 """Test the validation, conflict handling and atomicity of snapshot loads."""
 
-from __future__ import annotations
-
 import json
 from inspect import getclosurevars
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Test loading snapshots into an etcd-backed cluster, including concurrent writes."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Coroutine
 from typing import Any

@@ -1,7 +1,5 @@
 """Test that saving and loading a snapshot preserves objects and lets the cluster resume."""
 
-from __future__ import annotations
-
 import string
 from pathlib import Path
 

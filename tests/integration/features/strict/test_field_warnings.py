@@ -1,7 +1,5 @@
 """Test the warnings about fields that a board does not honor, and that their remedies work."""
 
-from __future__ import annotations
-
 import json
 from base64 import b64encode
 from copy import deepcopy

@@ -1,7 +1,5 @@
 """Test that warnings about the fields that kube32 ignores follow the server's scheduler."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

@@ -4,8 +4,6 @@ A workload goes through the same scenario with and without a field, and the two 
 from `IGNORED_FIELDS`, so a new entry there fails until `VALUES` has a value for it.
 """
 
-from __future__ import annotations
-
 from copy import deepcopy
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Test that `--strict` rejects the requests that kube32 rejects, and that the default mode warns about them."""
 
-from __future__ import annotations
-
 import json
 from base64 import b64encode
 from collections.abc import AsyncIterator

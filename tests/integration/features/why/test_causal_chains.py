@@ -1,7 +1,5 @@
 """Test the causal chains for rollouts, node failures, deletions and pending pods."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncIterator, Sequence
 

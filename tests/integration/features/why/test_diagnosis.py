@@ -1,7 +1,5 @@
 """Test that explanations, timeouts and failure reports say why containers fail."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

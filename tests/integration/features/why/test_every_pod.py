@@ -1,7 +1,5 @@
 """Test that every pod has a complete and reproducible causal chain."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery.group_resources import PODS as POD_GROUP_RESOURCE

@@ -1,7 +1,5 @@
 """Test the `explanations` API over HTTP."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Awaitable, Callable
 from functools import partial
 from typing import Any

@@ -1,7 +1,5 @@
 """Test that explanations name the cause of stalled rollouts, unscheduled pods and silent kubelets."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Test which writes the journal records and how many it retains."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 
 import pytest

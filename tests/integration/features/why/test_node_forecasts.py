@@ -1,7 +1,5 @@
 """Test the NodeForecasts from which the dashboard takes its countdowns."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import closing
 

@@ -1,7 +1,5 @@
 """Test that explanations say why a Service has no ready endpoints."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 import pytest

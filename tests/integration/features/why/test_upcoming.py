@@ -1,7 +1,5 @@
 """Test that what is said to be due next happens at the stated time."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Any

@@ -1,7 +1,5 @@
 """Provide clusters that run local programs."""
 
-from __future__ import annotations
-
 import socket
 import tempfile
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Test that the host's mounts below a kept path are read-only inside a volume."""
 
-from __future__ import annotations
-
 import errno
 import subprocess
 import sys

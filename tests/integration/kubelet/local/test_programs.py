@@ -1,7 +1,5 @@
 """Test containers that run as processes on the host."""
 
-from __future__ import annotations
-
 import json
 import os
 import resource

@@ -1,7 +1,5 @@
 """Test probes, hooks, webhooks and port clashes on the host's network. None of them needs namespaces."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from pathlib import Path

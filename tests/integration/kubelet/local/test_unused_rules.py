@@ -1,7 +1,5 @@
 """Test the warning about a call of `run_locally` whose rule applies to no container."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """Test that what a manifest calls a volume is never the user's own file."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

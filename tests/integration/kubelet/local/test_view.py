@@ -1,7 +1,5 @@
 """Test the parts of a pod's view that need unprivileged namespaces."""
 
-from __future__ import annotations
-
 import os
 import signal
 import socket

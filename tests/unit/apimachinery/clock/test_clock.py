@@ -1,7 +1,5 @@
 """Tests for the virtual and real clocks."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from types import SimpleNamespace

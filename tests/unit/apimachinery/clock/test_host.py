@@ -1,7 +1,5 @@
 """Tests for the clock that follows the host's date."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery.clock.host import HostClock

@@ -1,7 +1,5 @@
 """Test the order and the cancellation of timers."""
 
-from __future__ import annotations
-
 from unittest.mock import Mock, call
 
 from kube32_sim.apimachinery.clock.timers import SWEEP_THRESHOLD, TimerQueue

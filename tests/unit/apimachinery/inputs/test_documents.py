@@ -1,7 +1,5 @@
 """Test the parsing of JSON and YAML streams. The values are those of kubectl and kube-apiserver 1.34."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery.inputs.documents import parse_documents, parse_strictly

@@ -1,7 +1,5 @@
 """Helpers that create, update and apply objects through the field manager, without a server."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from kube32_sim.apimachinery.managedfields.entries import decode_managed_fields

@@ -1,7 +1,5 @@
 """Tests for server-side apply: ownership, conflicts, pruning and migration from client-side apply."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

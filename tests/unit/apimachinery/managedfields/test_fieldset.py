@@ -1,7 +1,5 @@
 """Test field set operations against plain sets of paths, and FieldsV1 parsing and formatting."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

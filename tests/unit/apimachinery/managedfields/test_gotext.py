@@ -1,7 +1,5 @@
 """Test that values in error messages are formatted as in Go."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.managedfields.gotext import format_value
 
 

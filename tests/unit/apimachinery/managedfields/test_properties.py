@@ -1,7 +1,5 @@
 """Property tests for comparing, merging and applying documents of every shape."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Test that a write does not take ownership of its endpoint's reset fields."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery.managedfields.fieldset import format_path, iter_paths

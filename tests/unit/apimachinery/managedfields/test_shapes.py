@@ -1,7 +1,5 @@
 """Test the compilation of OpenAPI schemas into shapes."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery.managedfields.shapes import (

@@ -1,7 +1,5 @@
 """Test how creates and updates change managedFields."""
 
-from __future__ import annotations
-
 import orjson
 import pytest
 

@@ -1,7 +1,5 @@
 """Test comparing, merging and removing fields with the shapes of built-in kinds."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery.managedfields.apply import merge_values, remove_fields

@@ -1,7 +1,5 @@
 """Test the schema validation of apply configurations and its upstream error messages."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery.managedfields import gotext

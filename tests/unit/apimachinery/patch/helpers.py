@@ -1,7 +1,5 @@
 """Compute merge patches for the property tests."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.types import JsonObject
 
 

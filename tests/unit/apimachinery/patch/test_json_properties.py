@@ -1,7 +1,5 @@
 """Property tests for JSON Patch (RFC 6902)."""
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Iterator
 from typing import Any

@@ -1,7 +1,5 @@
 """Property tests for JSON Merge Patch (RFC 7396)."""
 
-from __future__ import annotations
-
 import copy
 from typing import Any
 

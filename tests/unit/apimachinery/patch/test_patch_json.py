@@ -1,7 +1,5 @@
 """Test that JSON Patch behaves as it does upstream."""
 
-from __future__ import annotations
-
 import copy
 from contextlib import suppress
 from typing import Any

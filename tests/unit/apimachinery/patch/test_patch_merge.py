@@ -1,7 +1,5 @@
 """Test JSON Merge Patch, including the examples from RFC 7396."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

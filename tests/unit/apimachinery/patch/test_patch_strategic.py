@@ -1,7 +1,5 @@
 """Test strategic merge patch: merge keys, directives and list ordering."""
 
-from __future__ import annotations
-
 import copy
 from typing import Any
 

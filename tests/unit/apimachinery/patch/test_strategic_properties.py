@@ -1,7 +1,5 @@
 """Property tests for strategic merge patch on built-in kinds."""
 
-from __future__ import annotations
-
 import copy
 from typing import Any
 

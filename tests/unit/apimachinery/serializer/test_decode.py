@@ -1,7 +1,5 @@
 """Check that object decoding matches Go's typed JSON decoder."""
 
-from __future__ import annotations
-
 import copy
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Test the conversion of YAML to JSON values."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Test Accept and Content-Type negotiation."""
 
-from __future__ import annotations
-
 import contextlib
 import sys
 from dataclasses import replace

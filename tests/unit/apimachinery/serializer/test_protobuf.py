@@ -1,7 +1,5 @@
 """Test the protobuf codec with kubectl's request bodies, round trips and invalid input."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from base64 import b64decode, b64encode

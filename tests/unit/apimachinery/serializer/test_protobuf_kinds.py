@@ -3,8 +3,6 @@
 Objects are generated from the OpenAPI definitions and written by an independent encoder in this module.
 """
 
-from __future__ import annotations
-
 import struct
 from base64 import b64decode
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Check that the caches use bounded memory."""
 
-from __future__ import annotations
-
 from copy import copy
 
 from kube32_sim.apimachinery.util.caches import MAX_ENTRIES, MAX_KEY_LENGTH, BoundedDict, memoize_short_strings

@@ -1,7 +1,5 @@
 """Test the cache of results that clusters share."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.util.caches import ENTRY_BYTES, ContentCache
 
 

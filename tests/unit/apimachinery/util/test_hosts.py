@@ -1,7 +1,5 @@
 """Test the discovery of the machine's addresses and hostname."""
 
-from __future__ import annotations
-
 import socket
 
 import pytest

@@ -1,7 +1,5 @@
 """Check the format of generated identifiers."""
 
-from __future__ import annotations
-
 import random
 import uuid
 

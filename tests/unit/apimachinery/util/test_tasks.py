@@ -1,7 +1,5 @@
 """Tests for the helpers for asyncio's tasks and futures."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

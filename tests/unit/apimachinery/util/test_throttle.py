@@ -1,7 +1,5 @@
 """Test the limit on writes per event loop iteration."""
 
-from __future__ import annotations
-
 import asyncio
 
 from kube32_sim.apimachinery.util.throttle import WriteThrottle

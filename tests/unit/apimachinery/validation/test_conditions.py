@@ -1,7 +1,5 @@
 """Tests for status condition validation."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery.validation.conditions import validate_conditions

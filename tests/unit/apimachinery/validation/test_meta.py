@@ -1,7 +1,5 @@
 """Tests for name and metadata validation on create and update."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

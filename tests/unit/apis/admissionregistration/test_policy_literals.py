@@ -1,7 +1,5 @@
 """Tests for rewriting the Object and JSONPatch literals of CEL mutations."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests that writing a policy or binding requires read access to its parameters."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery.authorization import AlwaysAllowAuthorizer, AuthorizationAttributes, Decision

@@ -1,7 +1,5 @@
 """Property tests that arbitrary policy expressions fail only with handled errors."""
 
-from __future__ import annotations
-
 from functools import cache
 
 import pytest

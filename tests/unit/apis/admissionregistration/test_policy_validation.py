@@ -1,7 +1,5 @@
 """Tests for admission policy validation and its error messages."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Later expressions of a policy can use a variable of any type."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apis.admissionregistration.expressions import ExpressionCompiler

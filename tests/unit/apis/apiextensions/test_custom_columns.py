@@ -1,7 +1,5 @@
 """Printer columns of custom resources match those of apiextensions-apiserver."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The client-go dialect of JSONPath that printer columns use."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

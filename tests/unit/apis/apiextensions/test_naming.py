@@ -1,7 +1,5 @@
 """CRD name conflicts and the resulting status conditions."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Validation and conversion of custom resources that have a scale subresource."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Test defaulting, update handling and validation in the workload strategies."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

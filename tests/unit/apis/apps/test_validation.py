@@ -1,7 +1,5 @@
 """Test that workload validation errors and warnings match upstream in wording and order."""
 
-from __future__ import annotations
-
 import copy
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Test the validation of Job and CronJob specs, updates and Job status."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

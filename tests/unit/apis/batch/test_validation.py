@@ -1,7 +1,5 @@
 """Test the validation of Indexed Job policies and of updates to suspended Jobs."""
 
-from __future__ import annotations
-
 import copy
 from typing import Any
 

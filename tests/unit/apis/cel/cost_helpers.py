@@ -1,7 +1,5 @@
 """Compile CEL expressions against a schema and estimate their cost."""
 
-from __future__ import annotations
-
 from itertools import count
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Generate random, well-typed CEL expressions whose literals are mostly boundary values."""
 
-from __future__ import annotations
-
 import random
 import re
 

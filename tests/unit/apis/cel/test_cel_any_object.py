@@ -1,7 +1,5 @@
 """Check that CEL rules never raise, whatever object they validate."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from hypothesis import given, settings

@@ -1,7 +1,5 @@
 """Test type checking, evaluation and cel-go compatible errors of single CEL expressions."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Test the Kubernetes CEL library functions. `tests/conformance/apis/cel_results.yaml` has more cases."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Test evaluating `x-kubernetes-validations` rules against custom resources."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

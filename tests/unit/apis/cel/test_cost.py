@@ -1,7 +1,5 @@
 """Test exact CEL cost estimates against the cases of upstream's TestCostEstimation."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

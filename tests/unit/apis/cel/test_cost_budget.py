@@ -1,7 +1,5 @@
 """Test CEL cost budgets, rule cardinality and the errors for exceeding a budget."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Test the cost of CEL calls, using the cases for apiserver's `pkg/cel/library/cost.go` if available."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery.util.integers import MAX_UINT64

@@ -1,7 +1,5 @@
 """Test deriving size limits from schemas and looking them up by expression path."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

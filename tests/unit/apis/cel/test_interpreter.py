@@ -4,8 +4,6 @@ Kubernetes uses cel-go, so error messages and the cases in which the library dif
 `tests/conformance/apis/cel_results.yaml` instead.
 """
 
-from __future__ import annotations
-
 import json
 import random
 

@@ -1,7 +1,5 @@
 """Test the runtime cost of CEL expressions and the limits on their cost and work."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

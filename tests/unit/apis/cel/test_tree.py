@@ -1,7 +1,5 @@
 """Test decoding and encoding the CEL library's serialized syntax trees."""
 
-from __future__ import annotations
-
 import pytest
 from cel_expr_python import cel
 from cel_expr_python.ext import ext_bindings, ext_optional

@@ -1,7 +1,5 @@
 """Test defaulting and validation of ConfigMaps, Secrets, quotas, RBAC objects and related kinds."""
 
-from __future__ import annotations
-
 import base64
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Test the validation messages for LimitRange and ResourceQuota."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Test warnings about deprecated node labels in kinds other than Pod."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

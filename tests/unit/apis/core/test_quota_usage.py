@@ -1,7 +1,5 @@
 """Test what an object counts against a ResourceQuota, and which scopes it is in."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery.group_resources import CLAIMS, PODS, RESOURCE_CLAIMS, SERVICES

@@ -1,7 +1,5 @@
 """Test the strategies of Node, Namespace, Lease, ServiceAccount and Event."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Test where a board finds a pod's Wasm module, and whether it can load it."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apis.kube32.modules import (

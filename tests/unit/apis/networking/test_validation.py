@@ -1,7 +1,5 @@
 """Test the validation messages for Ingress, NetworkPolicy, Endpoints and related kinds."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

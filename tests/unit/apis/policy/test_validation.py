@@ -1,7 +1,5 @@
 """Test the validation of HPAs, PodDisruptionBudgets, RuntimeClasses and flow control kinds."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

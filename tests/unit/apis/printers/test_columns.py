@@ -1,7 +1,5 @@
 """Test the table columns and cells of each kind."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import orjson

@@ -1,7 +1,5 @@
 """Test the default roles and bindings of Kubernetes 1.36."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes

@@ -1,7 +1,5 @@
 """Test RBAC privilege escalation prevention and role aggregation."""
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 import pytest

@@ -1,7 +1,5 @@
 """Test RBAC decisions and their upstream-compatible reasons."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery.authorization import (

@@ -1,7 +1,5 @@
 """Test the defaults and validation of dynamic resource allocation types."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

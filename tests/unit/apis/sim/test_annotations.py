@@ -1,7 +1,5 @@
 """Test the parsing and validation of `sim.kube32.io` annotations."""
 
-from __future__ import annotations
-
 from math import inf
 
 import pytest

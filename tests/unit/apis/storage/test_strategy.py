@@ -1,7 +1,5 @@
 """Test the defaults, initial status and updates of storage kinds."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

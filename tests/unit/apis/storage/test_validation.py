@@ -1,7 +1,5 @@
 """Test the validation of volumes, claims, storage classes and CSI objects."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

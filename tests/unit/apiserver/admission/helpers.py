@@ -1,7 +1,5 @@
 """Admission contexts and stored objects for the admission plugin tests."""
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """Test the built-in admission plugins."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Test RuntimeClass admission, and Pod Security for updates, namespaces and policy versions."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError

@@ -1,7 +1,5 @@
 """Test the admission of `sim.kube32.io` annotations."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Test the warning for creating an object that no controller reconciles."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Test the parsing of admission webhook responses and configurations."""
 
-from __future__ import annotations
-
 import base64
 from typing import Any
 

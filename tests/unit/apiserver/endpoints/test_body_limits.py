@@ -1,7 +1,5 @@
 """Test the limits on nesting depth and value count in JSON and protobuf bodies."""
 
-from __future__ import annotations
-
 import orjson
 import pytest
 

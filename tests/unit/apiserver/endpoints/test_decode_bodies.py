@@ -1,7 +1,5 @@
 """Test the decoding of JSON, YAML and protobuf request bodies."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Test the legacy and aggregated discovery documents."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Test the content, caching and encodings of the OpenAPI documents."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from typing import Any

@@ -1,7 +1,5 @@
 """Tests that CRDs are published in OpenAPI as apiextensions-apiserver does."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Hashable
 from functools import partial

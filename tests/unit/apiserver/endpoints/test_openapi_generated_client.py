@@ -4,8 +4,6 @@ They are read from the copy of swagger.json in tools/, if there is one. Otherwis
 kubernetes_asyncio client, which is generated from that file.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Tests for the operations, defaults and enums in the OpenAPI documents."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

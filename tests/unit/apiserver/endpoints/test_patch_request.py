@@ -1,7 +1,5 @@
 """Tests for decoding and applying PATCH requests."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Test the headers of responses."""
 
-from __future__ import annotations
-
 from kube32_sim.apiserver.endpoints.responses import MAX_TOTAL_WARNING_LENGTH, MAX_WARNING_LENGTH, build_response
 
 

@@ -1,7 +1,5 @@
 """The frames of kubectl's port forwarding."""
 
-from __future__ import annotations
-
 import random
 import zlib
 

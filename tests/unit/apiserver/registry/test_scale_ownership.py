@@ -1,7 +1,5 @@
 """Test the ownership of `spec.replicas` after a write to the scale subresource."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery.managedfields.entries import APPLY, UPDATE, Manager, VersionedSet

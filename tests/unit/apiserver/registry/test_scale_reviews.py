@@ -1,7 +1,5 @@
 """Tests for the scale subresource, reviews and token requests."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Test the allocation of a Service's cluster IP and node ports."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject

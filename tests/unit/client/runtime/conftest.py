@@ -1,7 +1,5 @@
 """Fixtures for the controller runtime tests."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.unit.client.runtime.helpers import RunnerEnvironment

@@ -1,7 +1,5 @@
 """Fake controllers and their environment for the controller runtime tests."""
 
-from __future__ import annotations
-
 from kube32_sim.apimachinery.clock.virtual import EPOCH, VirtualClock
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.client import CONFIG_MAPS

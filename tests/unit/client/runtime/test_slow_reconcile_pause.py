@@ -1,7 +1,5 @@
 """Test that a controller's pause after a slow reconciliation blocks neither the default clock nor a shutdown."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """Test partial object matching and its difference reports."""
 
-from __future__ import annotations
-
 import copy
 from functools import reduce
 from operator import getitem

@@ -1,7 +1,5 @@
 """Test parsing the kubectl-style conditions that `wait_for` accepts."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Test the controller that populates and deletes service account token Secrets."""
 
-from __future__ import annotations
-
 import base64
 
 from kube32_controllers.common.serviceaccount import SERVICE_ACCOUNTS, ServiceAccountTokenController, reconcile_token

@@ -1,7 +1,5 @@
 """Test how an autoscaler's scaling policies limit a change of replicas."""
 
-from __future__ import annotations
-
 import pytest
 from kube32_controllers.upstream.autoscaler.behavior import ScalingHistory
 

@@ -1,7 +1,5 @@
 """Test the validation and request matching of fault scenarios."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

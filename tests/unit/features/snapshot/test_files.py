@@ -1,7 +1,5 @@
 """Test reading and writing snapshot files."""
 
-from __future__ import annotations
-
 import gzip
 import io
 import os

@@ -1,7 +1,5 @@
 """Test that imports write owners before dependents, which would otherwise be garbage collected."""
 
-from __future__ import annotations
-
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.features.snapshot.importer.transaction import batch_by_dependency
 from kube32_sim.features.snapshot.importer.validation import ValidatedObject

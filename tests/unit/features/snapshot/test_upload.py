@@ -1,7 +1,5 @@
 """Test uploading a snapshot in pipelined parts."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

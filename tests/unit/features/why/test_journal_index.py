@@ -1,7 +1,5 @@
 """Test that the work of building a causal chain grows about linearly with the journal."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

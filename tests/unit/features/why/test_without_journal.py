@@ -1,7 +1,5 @@
 """Test inferring causal links from pods and events, and merging them with journal entries."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

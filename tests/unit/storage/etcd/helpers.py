@@ -1,7 +1,5 @@
 """Objects and delayed connections for the etcd store tests."""
 
-from __future__ import annotations
-
 import asyncio
 
 from kube32_sim.apimachinery.types import JsonObject

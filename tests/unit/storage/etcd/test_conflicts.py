@@ -1,7 +1,5 @@
 """Races between a failed etcd transaction and the follow-up read that determines why it failed."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 

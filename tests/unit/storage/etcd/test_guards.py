@@ -1,7 +1,5 @@
 """Guard locks stay usable when a waiter is cancelled."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

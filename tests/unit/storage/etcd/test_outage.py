@@ -1,7 +1,5 @@
 """Errors and recovery of the store when etcd is down, hangs, compacts its history or loses data."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 from collections.abc import AsyncIterator, Iterator

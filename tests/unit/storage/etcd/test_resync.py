@@ -1,7 +1,5 @@
 """Events synthesized for missed history are ordered and have unique revisions."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

@@ -1,7 +1,5 @@
 """Test the store against a real etcd, alone and with several replicas on one prefix."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 import re

@@ -1,7 +1,5 @@
 """Test connections to etcd over mutual TLS."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Test that the SQLite store rolls back failed commits, reports them and recovers."""
 
-from __future__ import annotations
-
 import asyncio
 import sqlite3
 from pathlib import Path

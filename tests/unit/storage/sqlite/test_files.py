@@ -1,7 +1,5 @@
 """Test that an unusable store file causes a one-line error and is left unmodified."""
 
-from __future__ import annotations
-
 import os
 import random
 import shutil

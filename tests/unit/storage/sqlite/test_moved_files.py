@@ -1,7 +1,5 @@
 """Test the SQLite store when its database or WAL file is removed, replaced or truncated."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Test SQLite startup and health with full or read-only disks, open permissions and future timestamps."""
 
-from __future__ import annotations
-
 import shlex
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Check that reopening restores the durable state after random writes, failures, compactions and crashes."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 import shutil

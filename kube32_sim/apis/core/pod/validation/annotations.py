@@ -1,7 +1,5 @@
 """Validate well-known pod annotations and their consistency with the fields that replaced them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Iterator
 

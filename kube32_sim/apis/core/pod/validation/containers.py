@@ -1,7 +1,5 @@
 """Validate regular, init and ephemeral containers, following upstream's `validateContainers`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 

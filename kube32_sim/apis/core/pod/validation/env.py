@@ -1,7 +1,5 @@
 """Validate the `env` and `envFrom` fields of containers."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 
 from kube32_sim.apimachinery.errors import FieldError, invalid_value, not_found_field, not_supported, required

@@ -3,8 +3,6 @@
 Fields have their Go names and order, and unset fields have Go's zero values.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Validate the `volumeMounts` and `volumeDevices` of containers."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from kube32_sim.apimachinery.errors import (

@@ -1,7 +1,5 @@
 """Validate the resource requests, limits and claims of pods and containers."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from functools import lru_cache
 

@@ -1,7 +1,5 @@
 """Validate a pod's affinity, tolerations, topology spread constraints and gates."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 

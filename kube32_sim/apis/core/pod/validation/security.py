@@ -1,7 +1,5 @@
 """Validate pod and container security contexts and OS-specific fields."""
 
-from __future__ import annotations
-
 import re
 
 from kube32_sim.apimachinery.errors import (

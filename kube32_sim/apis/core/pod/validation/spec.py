@@ -1,7 +1,5 @@
 """Entry points for validating defaulted pods and pod templates. Errors are reported in upstream's order."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """Validate pod status updates."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from kube32_sim.apimachinery.errors import (

@@ -1,7 +1,5 @@
 """Validate pod updates, including the resize subresource."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from kube32_sim.apimachinery.errors import FieldError, forbidden_field, format_go_value, invalid_value, required

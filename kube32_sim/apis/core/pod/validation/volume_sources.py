@@ -3,8 +3,6 @@
 Rules that are specific to PersistentVolumes are in `apis.core.volume.sources`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """Validate pod volumes. Sources shared with PersistentVolumes are in `volume_sources`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from kube32_sim.apimachinery.errors import FieldError, duplicate, forbidden_field, invalid_value, required

@@ -1,7 +1,5 @@
 """Warn about valid pod and pod template fields that are deprecated or probably mistakes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from functools import lru_cache
 from itertools import islice

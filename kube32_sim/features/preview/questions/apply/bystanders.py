@@ -4,8 +4,6 @@ Admission, the scheduler and a container's start look at a pod only once. A stri
 a key therefore breaks nothing until the next eviction or rollout.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from kube32_sim.apimachinery.equality import is_json_equal

@@ -4,8 +4,6 @@ Outside of this trial, the copy runs no scripts and keeps tasks running, so it c
 and then fails.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Apply manifests to the copy of a cluster as `kubectl apply` does, and arrange hooks as Helm and Argo CD do."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace

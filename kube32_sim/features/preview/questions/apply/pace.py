@@ -1,7 +1,5 @@
 """List the timings that a cluster can have while kubectl applies manifests."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from itertools import combinations
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Convert the change log of a settled copy into placements."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Apply manifests to the copy of a cluster, let it settle and report the difference."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,5 @@
 """Find what the user should know about a prediction, although it does not make the answer no."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Sequence
 

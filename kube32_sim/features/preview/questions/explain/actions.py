@@ -1,7 +1,5 @@
 """Do in the copy of the cluster what a suggestion of `--explain` tells the user to do."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

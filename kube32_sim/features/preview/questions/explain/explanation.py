@@ -4,8 +4,6 @@
 it is made in a copy of the cluster (`actions`, `trials`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass, replace

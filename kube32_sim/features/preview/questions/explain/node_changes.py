@@ -1,7 +1,5 @@
 """Propose cluster changes that may make a pod fit: fix a node, delete a pod or add a node."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container, Iterator
 from dataclasses import replace
 from itertools import islice

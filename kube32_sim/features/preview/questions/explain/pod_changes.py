@@ -1,7 +1,5 @@
 """Propose changes that may make a pod fit: lower requests, fewer constraints or a higher priority."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace

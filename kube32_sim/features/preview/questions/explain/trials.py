@@ -1,7 +1,5 @@
 """Try the changes that `--explain` is about to suggest as a user would: make them, wait, and then apply the file."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from itertools import product

@@ -3,8 +3,6 @@
 The simulation finds the limits that the search cannot see, such as quotas, volumes and admission policies.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping, Sequence
 from copy import deepcopy
 from dataclasses import replace

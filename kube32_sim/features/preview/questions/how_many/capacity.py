@@ -4,8 +4,6 @@ Pods are placed one at a time until one is unschedulable or is rejected by its k
 disabled, because replacing a pod does not add capacity. `analysis` finds the other limits by simulation.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass

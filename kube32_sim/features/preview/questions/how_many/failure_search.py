@@ -7,8 +7,6 @@ Greedy placement is not monotonic: fewer pods can fail where more succeed. The s
 largest number of pods instead of bisecting.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import replace

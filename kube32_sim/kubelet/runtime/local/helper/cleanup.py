@@ -1,7 +1,5 @@
 """Find and kill the processes of local programs, and remove their files."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import signal

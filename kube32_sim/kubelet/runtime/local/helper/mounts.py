@@ -4,8 +4,6 @@ A mount needs a mount point, which must not be created on the host. A host direc
 *mirrored*: it is covered by a tmpfs, into which each of its entries is mounted.
 """
 
-from __future__ import annotations
-
 import ctypes
 import os
 import re

@@ -1,7 +1,5 @@
 """Create and enter Linux namespaces. Only a process with a single thread can do that."""
 
-from __future__ import annotations
-
 import ctypes
 import fcntl
 import os

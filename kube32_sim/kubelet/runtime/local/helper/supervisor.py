@@ -5,8 +5,6 @@ talks to the server over a socket. Each byte from the server is a signal for the
 `started PID` and then `exited CODE`, or `failed REASON`.
 """
 
-from __future__ import annotations
-
 import ctypes
 import json
 import os

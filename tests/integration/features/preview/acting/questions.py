@@ -1,7 +1,5 @@
 """Ask each question, and do what its answer says. To check another kind of answer, add a function to `QUESTIONS`."""
 
-from __future__ import annotations
-
 import io
 import json
 import random

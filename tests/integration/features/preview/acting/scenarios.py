@@ -1,7 +1,5 @@
 """Generate a small, nearly full cluster and a file to apply to it."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from collections.abc import Iterator, Sequence

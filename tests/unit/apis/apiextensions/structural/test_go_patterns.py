@@ -1,7 +1,5 @@
 """Tests for Go regular expression matching and syntax errors."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apis.apiextensions.structural.patterns import PatternError, compile_matcher, find_all

@@ -1,7 +1,5 @@
 """Tests for list types, embedded resources and managed field shapes."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests for the limits on schema validation errors and work."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

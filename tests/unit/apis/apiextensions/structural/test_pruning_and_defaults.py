@@ -1,7 +1,5 @@
 """Tests for pruning and defaulting by structural schemas."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

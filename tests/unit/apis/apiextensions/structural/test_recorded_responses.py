@@ -1,7 +1,5 @@
 """Tests that schema validation matches responses recorded from Kubernetes 1.36."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject

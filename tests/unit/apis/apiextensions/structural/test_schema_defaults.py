@@ -1,7 +1,5 @@
 """Tests for validating the default values in a schema."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Each schema keyword rejects values with upstream's messages, reasons and paths."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Validation ratcheting ignores errors in values that can be correlated and are unchanged."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

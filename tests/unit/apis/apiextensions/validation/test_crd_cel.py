@@ -1,7 +1,5 @@
 """CEL rules are compiled when a CRD with an otherwise valid schema is written."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from kube32_sim.apis.apiextensions.validation.openapi import ValidationOptions

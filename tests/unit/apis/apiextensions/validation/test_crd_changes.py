@@ -1,7 +1,5 @@
 """CRD updates: immutable fields, ratcheting and status writes."""
 
-from __future__ import annotations
-
 import copy
 
 import pytest

@@ -1,7 +1,5 @@
 """Defaults and validation of new CRDs: names, versions, columns, subresources and conversion."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.crd_objects import SCHEMA_PATH, crd, one_version, version, with_fields

@@ -1,7 +1,5 @@
 """Compile errors and cost limits of CEL rules when a CRD is written."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,7 +1,5 @@
 """CRDs modeled on popular projects are accepted, and arbitrary schemas never crash validation."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

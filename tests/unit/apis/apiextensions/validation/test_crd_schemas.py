@@ -1,7 +1,5 @@
 """Test the validation of CRD schemas: structure, Kubernetes extensions and validation rule fields."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.crd_objects import SCHEMA_PATH, crd, one_version, version, with_fields

@@ -1,7 +1,5 @@
 """Test the validation of containers."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Test that strategies and admission handle random schema-shaped objects without crashing."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Sequence
 from typing import Any

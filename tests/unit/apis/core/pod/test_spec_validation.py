@@ -1,7 +1,5 @@
 """Tests for pod-level validation: resource claims, placement, operating systems and annotations."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject

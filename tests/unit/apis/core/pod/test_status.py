@@ -1,7 +1,5 @@
 """Tests for pod status updates, resizing and creation warnings."""
 
-from __future__ import annotations
-
 from itertools import count
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Tests for pod defaults, initial status, generations, grace periods and QoS classes."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject

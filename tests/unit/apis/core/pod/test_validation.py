@@ -1,7 +1,5 @@
 """Tests for validation errors, allowed updates and warnings of pods and pod templates."""
 
-from __future__ import annotations
-
 import copy
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Tests for the validation of volume sources and mounts."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject

@@ -1,7 +1,5 @@
 """Tests that pod warnings stay cheap and small for very long lists."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests for Service defaults and updates."""
 
-from __future__ import annotations
-
 from kube32_sim.apiserver.registry.service_allocation import ServiceAllocators
 from tests.support.objects import service_manifest
 from tests.support.services import create_service, patch_service, update_service

@@ -1,7 +1,5 @@
 """Tests for Service validation messages and type changes."""
 
-from __future__ import annotations
-
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject

@@ -1,7 +1,5 @@
 """Matching of requests against the rules and selectors of webhooks and admission policies."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Mutations and error messages of MutatingAdmissionPolicies."""
 
-from __future__ import annotations
-
 import copy
 from typing import Any
 

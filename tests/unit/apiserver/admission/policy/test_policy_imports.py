@@ -1,7 +1,5 @@
 """The CEL library is imported lazily, because most clusters have no expressions."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

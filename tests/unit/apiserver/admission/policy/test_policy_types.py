@@ -1,7 +1,5 @@
 """Type-checking warnings in the status of a ValidatingAdmissionPolicy."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Decisions and messages of ValidatingAdmissionPolicies."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest
