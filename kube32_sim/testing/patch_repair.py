@@ -19,13 +19,13 @@ class _PatchRepair:
         patches.repair()
 
     @pytest.hookimpl(hookwrapper=True, trylast=True)
-    def pytest_fixture_setup(self, request: pytest.FixtureRequest) -> Generator[None, Any, None]:
+    def pytest_fixture_setup(self, request: pytest.FixtureRequest) -> Generator[None, Any]:
         patches.repair()
         yield
         request.addfinalizer(patches.repair)
 
     @pytest.hookimpl(hookwrapper=True, trylast=True)
-    def pytest_runtest_call(self, item: pytest.Item) -> Generator[None, Any, None]:
+    def pytest_runtest_call(self, item: pytest.Item) -> Generator[None, Any]:
         patches.repair()
         yield
         item.addfinalizer(patches.repair)

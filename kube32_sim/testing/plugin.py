@@ -141,7 +141,7 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 
 
 @pytest.hookimpl(hookwrapper=True)
-def pytest_pyfunc_call(pyfuncitem: pytest.Function) -> Generator[None, Any, None]:
+def pytest_pyfunc_call(pyfuncitem: pytest.Function) -> Generator[None, Any]:
     with set_in_test_function(pyfuncitem.config, True):
         yield
 
@@ -183,7 +183,7 @@ def _refuse_under_pyfakefs() -> None:
 
 
 @pytest.hookimpl(hookwrapper=True, tryfirst=True, specname="pytest_fixture_setup")  # Inner wrappers add finalizers.
-def pytest_forget_refusal(fixturedef: Any, request: pytest.FixtureRequest) -> Generator[None, Any, None]:
+def pytest_forget_refusal(fixturedef: Any, request: pytest.FixtureRequest) -> Generator[None, Any]:
     """Drop the cached error of a fixture that was refused, which pytest would repeat in tests without pyfakefs."""
     outcome = yield
     if outcome.excinfo and any(argument is PYFAKEFS_REFUSAL for argument in outcome.excinfo[1].args):
@@ -208,7 +208,7 @@ def _start_cluster(
 
 
 @pytest.hookimpl(hookwrapper=True)
-def pytest_fixture_setup(request: pytest.FixtureRequest) -> Generator[None, Any, None]:
+def pytest_fixture_setup(request: pytest.FixtureRequest) -> Generator[None, Any]:
     """Keep clients from using a shared cluster unnoticed.
 
     A test with its own cluster is watched from its first fixture on, which may start before `kube32` and end after it.

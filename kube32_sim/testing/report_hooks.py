@@ -36,7 +36,7 @@ _IGNORED_PARAMETER = (
 
 
 @pytest.hookimpl(hookwrapper=True, specname="pytest_load_initial_conftests")
-def pytest_explain_failed_conftest(early_config: pytest.Config) -> Generator[None, Any, None]:
+def pytest_explain_failed_conftest(early_config: pytest.Config) -> Generator[None, Any]:
     """Add a hint to the error of a conftest.py, for which pytest makes no report."""
     outcome = yield
     if outcome.excinfo and (error := outcome.excinfo[1].__cause__):
@@ -46,7 +46,7 @@ def pytest_explain_failed_conftest(early_config: pytest.Config) -> Generator[Non
 
 
 @pytest.hookimpl(hookwrapper=True, tryfirst=True)  # An inner wrapper adds the captured output.
-def pytest_make_collect_report(collector: pytest.Collector) -> Generator[None, Any, None]:
+def pytest_make_collect_report(collector: pytest.Collector) -> Generator[None, Any]:
     outcome = yield
     if outcome.excinfo is None and outcome.get_result().failed:
         _add_configuration_hint(collector.config, outcome.get_result())
@@ -59,7 +59,7 @@ def _add_configuration_hint(config: pytest.Config, report: pytest.CollectReport 
 
 
 @pytest.hookimpl(hookwrapper=True)
-def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
+def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any]:
     """Add the state of the test's clusters to the report of a failure, and warn about options without effect."""
     report: pytest.TestReport = (yield).get_result()
     has_run = report.when == "call" and not report.skipped
@@ -141,7 +141,7 @@ def _add_cluster_sections(item: pytest.Item, report: pytest.TestReport, fixture_
 
 
 @pytest.hookimpl(hookwrapper=True)
-def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, Any, None]:
+def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, Any]:
     """Explain a test that Ctrl-C has interrupted, for which pytest makes no report. Its fixtures are still running."""
     fixture_values = getattr(item, "funcargs", None)  # pytest fills this dict, but drops it before the hook resumes.
     outcome = yield
@@ -167,7 +167,7 @@ def _print_report(item: pytest.Item, fixture_values: Mapping[str, object]) -> No
 
 
 @pytest.hookimpl(hookwrapper=True, specname="pytest_runtest_makereport")
-def pytest_runtest_makereport_unawaited(item: pytest.Item, call: pytest.CallInfo[None]) -> Generator[None, Any, None]:
+def pytest_runtest_makereport_unawaited(item: pytest.Item, call: pytest.CallInfo[None]) -> Generator[None, Any]:
     """Fail a test that has forgotten an `await`. If it has failed already, show that as a likely cause."""
     is_about_to_run = call.when == "setup" and call.excinfo is None  # The test may await what a fixture has returned.
     clusters = [] if is_about_to_run else item.config.stash[CLUSTERS]

@@ -53,7 +53,7 @@ class SuiteCluster:
         preload_modules()
 
     @pytest.hookimpl(hookwrapper=True)
-    def pytest_runtest_makereport(self, item: pytest.Item) -> Generator[None, Any, None]:
+    def pytest_runtest_makereport(self, item: pytest.Item) -> Generator[None, Any]:
         report = (yield).get_result()
         times = (entry.engine.get_last_request_time() for entry in item.config.stash[CLUSTERS])
         setattr(report, HAS_REQUESTS, any(time >= 0 for time in times))

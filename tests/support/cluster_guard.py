@@ -66,7 +66,7 @@ _refusals: list[str] = []  # since the last report
 
 
 @pytest.hookimpl(wrapper=True)  # A wrapper runs before --kube32-cluster sets its own $KUBECONFIG.
-def pytest_load_initial_conftests(early_config: pytest.Config) -> Generator[None, None, None]:
+def pytest_load_initial_conftests(early_config: pytest.Config) -> Generator[None]:
     """Install the guard, unless the command line turns on isolation, which has to read the user's kubeconfigs."""
     if read_switch(early_config, ISOLATE_SETTING, default=None) is False:
         guard = ClusterGuard()

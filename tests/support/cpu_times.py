@@ -22,13 +22,13 @@ def _read_cpu_seconds() -> float:
 
 
 @pytest.hookimpl(wrapper=True)
-def pytest_runtest_setup(item: pytest.Item) -> Generator[None, None, None]:
+def pytest_runtest_setup(item: pytest.Item) -> Generator[None]:
     item.stash[_START] = _read_cpu_seconds()
     yield
 
 
 @pytest.hookimpl(wrapper=True)
-def pytest_runtest_teardown(item: pytest.Item) -> Generator[None, None, None]:
+def pytest_runtest_teardown(item: pytest.Item) -> Generator[None]:
     yield
     item.user_properties.append((_PROPERTY, round(_read_cpu_seconds() - item.stash[_START], 4)))
 

@@ -27,7 +27,7 @@ def pytest_make_collect_report(
 
 
 @pytest.hookimpl(wrapper=True)
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> Generator[None, None, None]:
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> Generator[None]:
     if _WORKER:  # All workers must agree on the order of the tests.
         items.sort(key=lambda item: item.path.parts)
     mark_unsampled_cases(items)

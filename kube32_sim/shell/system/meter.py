@@ -15,7 +15,7 @@ _MEMORY_GRANT = 128 << 10
 
 
 @types.coroutine
-def pause() -> Generator[None, None, None]:
+def pause() -> Generator[None]:
     """Return control to the caller of `Session.run`. The same process continues first, so this changes no result."""
     yield
 

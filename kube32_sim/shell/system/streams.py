@@ -20,7 +20,7 @@ class WaitQueue:
         self.waiters: dict[Callable[[], None], None] = {}
 
     @types.coroutine
-    def wait(self) -> Generator[WaitQueue, None, None]:
+    def wait(self) -> Generator[WaitQueue]:
         yield self
 
     def wake(self) -> None:

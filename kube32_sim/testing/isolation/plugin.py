@@ -207,7 +207,7 @@ class Isolation:
         self.address.lead_to(clusters.get(FIXTURE) or clusters.get(SESSION_FIXTURE) or self._process_cluster)
 
     @pytest.hookimpl(hookwrapper=True, tryfirst=True)
-    def pytest_cmdline_main(self) -> Generator[None, Any, None]:
+    def pytest_cmdline_main(self) -> Generator[None, Any]:
         """Adjust the options, which had not been parsed if isolation began earlier."""
         options = vars(self._config.option)
         # A report such as that of `--junitxml=~/report.xml` would be removed with the private home.
@@ -259,7 +259,7 @@ class Isolation:
             self._begin()
 
     @pytest.hookimpl(hookwrapper=True, tryfirst=True)
-    def pytest_runtest_setup(self, item: pytest.Item) -> Generator[None, Any, None]:
+    def pytest_runtest_setup(self, item: pytest.Item) -> Generator[None, Any]:
         self._threads.end_test()
         self._threads.owner = Owner(item.nodeid)
         if self._has_begun:
@@ -274,7 +274,7 @@ class Isolation:
         yield
 
     @pytest.hookimpl(hookwrapper=True)
-    def pytest_fixture_setup(self, request: pytest.FixtureRequest) -> Generator[None, Any, None]:
+    def pytest_fixture_setup(self, request: pytest.FixtureRequest) -> Generator[None, Any]:
         """Let the threads of a fixture with a wider scope outlive the test that happens to set it up."""
         owner = self._threads.owner
         if request.scope != "function":
@@ -287,7 +287,7 @@ class Isolation:
             self._defaults.repair()
 
     @pytest.hookimpl(hookwrapper=True, tryfirst=True)
-    def pytest_runtest_makereport(self, item: pytest.Item, call: pytest.CallInfo[None]) -> Generator[None, Any, None]:
+    def pytest_runtest_makereport(self, item: pytest.Item, call: pytest.CallInfo[None]) -> Generator[None, Any]:
         """Fail a test that tried to reach a user's cluster, even if it caught the error, skipped or was to fail."""
         message = self.guard.pop_refusals()
         if message and call.excinfo is None:

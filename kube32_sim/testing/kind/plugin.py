@@ -107,7 +107,7 @@ class KindStandIn:
             cluster.running.raise_background_errors()
 
     @pytest.hookimpl(hookwrapper=True)
-    def pytest_unconfigure(self) -> Generator[None, Any, None]:
+    def pytest_unconfigure(self) -> Generator[None, Any]:
         yield
         while self._clusters:
             self._clusters.popitem()[1].cluster.running.close()

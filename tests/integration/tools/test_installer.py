@@ -44,7 +44,7 @@ def build_wheel(name: str, path: str, content: str) -> bytes:
 
 
 class IndexHandler(BaseHTTPRequestHandler):
-    server: "Index"
+    server: Index
 
     def do_GET(self) -> None:
         name, _, file = urlsplit(self.path).path.removeprefix("/simple/").partition("/")
