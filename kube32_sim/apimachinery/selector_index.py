@@ -2,15 +2,13 @@
 
 from collections.abc import Hashable
 from itertools import count
-from typing import Generic, TypeVar
 
 from kube32_sim.apimachinery.selectors import Labels, LabelSelector
 
-K = TypeVar("K", bound=Hashable)
 _Bucket = tuple[str, tuple[str, str] | None]  # a namespace, and a label that its selectors require, if any
 
 
-class SelectorIndex(Generic[K]):
+class SelectorIndex[K: Hashable]:
     """Label selectors by key, such as those of all Services."""
 
     def __init__(self) -> None:

@@ -11,7 +11,7 @@ through `WriteContext.cluster`.
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from kube32_sim.apimachinery.authorization import ALWAYS_ALLOW, Authorizer
 from kube32_sim.apimachinery.equality import is_json_equal
@@ -20,8 +20,6 @@ from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.users import ADMIN, User
 from kube32_sim.apimachinery.util.ids import ALPHABET
 from kube32_sim.apimachinery.validation.names import validate_dns1123_subdomain
-
-T = TypeVar("T")
 
 
 class ObjectReader(Protocol):
@@ -37,7 +35,7 @@ class ObjectReader(Protocol):
         objects = self.list(group_resource, namespace)
         return objects[:limit], len(objects)
 
-    def summarize(
+    def summarize[T](
         self, group_resource: GroupResource, namespace: str, function: Callable[[JsonObject], T]
     ) -> Sequence[T]:
         """Apply a function to each object that `list` would return. See `StoredObject.summarize`."""

@@ -9,7 +9,7 @@ unchanged. So does `from_storage_version` if their CRD has a conversion webhook.
 
 from collections.abc import Callable, Mapping
 from contextvars import ContextVar
-from typing import Any, TypeVar
+from typing import Any
 
 import orjson
 
@@ -89,7 +89,6 @@ class _ConversionPendingError(Exception):
     """Signal to `run_with_conversions` that a webhook call is needed. The argument is a `_CallKey`."""
 
 
-T = TypeVar("T")
 _CallKey = tuple[WebhookConverter, str, bytes]  # (target converter, source apiVersion, object as JSON)
 _Results = dict[_CallKey, bytes | ConversionFailedError]
 _RESULTS: ContextVar[_Results] = ContextVar("conversions")
@@ -117,7 +116,7 @@ def convert_by_webhook(obj: JsonObject, source: ResourceType | None, target: Res
     return converted
 
 
-async def run_with_conversions(step: Callable[..., T], *args: Any, size: int = 0) -> T:
+async def run_with_conversions[T](step: Callable[..., T], *args: Any, size: int = 0) -> T:
     """Return `step(*args)`, making any conversion webhook calls that the step needs.
 
     The step is restarted each time `convert_by_webhook` needs a new call, so it must be safe to repeat. `size` is

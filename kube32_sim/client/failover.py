@@ -8,7 +8,7 @@ suggests that it has lost its connection to etcd.
 import logging
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
-from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Self, TypeVar
+from typing import TYPE_CHECKING, Any, Concatenate, Self
 
 from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.errors import ApiError
@@ -17,8 +17,6 @@ from kube32_sim.client import Client, UnreachableError, WatchEvent
 if TYPE_CHECKING:
     from kube32_sim.client.http import HttpClient
 
-P = ParamSpec("P")
-T = TypeVar("T")
 
 FAILOVER_TIMEOUT = 3.0  # seconds of server errors before failing over
 OUTAGE_FAILOVER_TIMEOUT = 30.0  # used if all other replicas failed too, since switching would only add load
@@ -26,7 +24,7 @@ OUTAGE_FAILOVER_TIMEOUT = 30.0  # used if all other replicas failed too, since s
 log = logging.getLogger(__name__)
 
 
-def _with_failover(
+def _with_failover[**P, T](
     method: Callable[Concatenate[Client, P], Awaitable[T]], *, is_read: bool = False
 ) -> Callable[Concatenate[FailoverClient, P], Coroutine[Any, Any, T]]:
     """Build a method that forwards a `Client` call to the current replica."""
@@ -65,7 +63,7 @@ class FailoverClient:
         for client in self._clients:
             await client.close()
 
-    async def _call(self, call: Callable[[HttpClient], Awaitable[T]], *, is_read: bool = False) -> T:
+    async def _call[T](self, call: Callable[[HttpClient], Awaitable[T]], *, is_read: bool = False) -> T:
         broken: set[int] = set()
         for _ in range(2 * len(self._clients) - 1):
             index = self._index

@@ -2,7 +2,7 @@
 
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Protocol, TypeVar
+from typing import TYPE_CHECKING, Protocol
 
 from kube32_sim.features.clock.resource import AdvanceFunc
 from kube32_sim.features.hints.cluster_address import ClusterAddress
@@ -11,13 +11,10 @@ if TYPE_CHECKING:
     from kube32_sim.features.why.upcoming import Forecast
 
 
-T = TypeVar("T")
-
-
 class ExclusiveRunner(Protocol):
     """A callable that runs `work`, pausing the leader's controllers if leader election is enabled."""
 
-    async def __call__(self, work: Callable[[], Awaitable[T]]) -> T: ...
+    async def __call__[T](self, work: Callable[[], Awaitable[T]]) -> T: ...
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

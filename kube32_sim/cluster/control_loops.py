@@ -3,7 +3,7 @@
 from collections.abc import Awaitable, Callable
 from contextlib import AsyncExitStack
 from functools import partial
-from typing import TYPE_CHECKING, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, NamedTuple
 
 from kube32_controllers.common.node_monitor import NodeMonitorBase
 
@@ -21,9 +21,6 @@ from kube32_sim.options import ServeOptions
 
 if TYPE_CHECKING:
     from kube32_sim.features.why.upcoming import Forecast
-
-
-T = TypeVar("T")
 
 
 class Term(NamedTuple):
@@ -124,7 +121,7 @@ class ControlLoops:
         self.latest = Term(manager, kubelets, simulation.external_kubelets)
         return self.latest
 
-    async def run_exclusive(self, work: Callable[[], Awaitable[T]]) -> T:
+    async def run_exclusive[T](self, work: Callable[[], Awaitable[T]]) -> T:
         """Run `work` and return its result, pausing the leader's controllers if leader election is enabled."""
         return await (work() if self.candidate is None else self.candidate.run_exclusive(work))
 

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from functools import partial
 from math import inf
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from kube32_controllers.common.node_monitor import ExternalHeartbeats, LocalLease, NodeTimeouts, find_no_lease
 from kube32_controllers.common.scheduler import COMPONENT as SCHEDULER_COMPONENT
@@ -40,7 +40,6 @@ if TYPE_CHECKING:
 
 log = logging.getLogger(__name__)
 
-C = TypeVar("C", bound=Controller)
 
 # Field manager names.
 CONTROLLER_MANAGER = "kube-controller-manager"
@@ -219,7 +218,7 @@ class ControllerManager:
             runner.skip_first_pass()
         return runner
 
-    def find_controller(self, kind: type[C]) -> C | None:
+    def find_controller[C: Controller](self, kind: type[C]) -> C | None:
         """Return the controller of a class, or None if it is disabled or has not been needed yet."""
         return next((controller for controller in self._controllers if isinstance(controller, kind)), None)
 

@@ -6,14 +6,12 @@ import os
 import threading
 from collections.abc import Coroutine
 from concurrent.futures import Future, ThreadPoolExecutor
-from typing import Any, TypeVar
+from typing import Any
 
 from kube32_sim.apimachinery.mock_defenses.greenlets import describe_green_patches
 from kube32_sim.apimachinery.util.event_loops import create_event_loop
 from kube32_sim.apimachinery.util.threads import THREAD_NAME, WAIT_FUNCTION_ADVICE
 from kube32_sim.options import OptionError
-
-T = TypeVar("T")
 
 SHUTDOWN_TIMEOUT = 1.0  # seconds to wait for cancelled tasks
 
@@ -29,11 +27,11 @@ class BackgroundLoop:
         self._thread = threading.Thread(target=self.loop.run_forever, name=THREAD_NAME, daemon=True)
         self._thread.start()
 
-    def submit(self, coroutine: Coroutine[Any, Any, T]) -> Future[T]:
+    def submit[T](self, coroutine: Coroutine[Any, Any, T]) -> Future[T]:
         """Schedule a coroutine on the loop. Cancelling the returned future cancels the coroutine."""
         return asyncio.run_coroutine_threadsafe(coroutine, self.loop)
 
-    def run(self, coroutine: Coroutine[Any, Any, T]) -> T:
+    def run[T](self, coroutine: Coroutine[Any, Any, T]) -> T:
         """Run a coroutine and return its result. Raise RuntimeError if called from the loop's own thread."""
         if threading.current_thread() is self._thread:
             coroutine.close()

@@ -7,7 +7,6 @@ replicas serve the API.
 import logging
 import socket
 from collections.abc import Awaitable, Callable
-from typing import TypeVar
 
 from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.util.ids import IdGenerator
@@ -22,7 +21,6 @@ from kube32_sim.storage.objects import Event
 
 log = logging.getLogger(__name__)
 
-T = TypeVar("T")
 
 COMPONENT = "kube32-sim"  # field manager of the Lease, and source of leader election events
 
@@ -76,7 +74,7 @@ class LeaderCandidate:
         await self.elector.stop()
         self._unsubscribe()
 
-    async def run_exclusive(self, work: Callable[[], Awaitable[T]]) -> T:
+    async def run_exclusive[T](self, work: Callable[[], Awaitable[T]]) -> T:
         """Run `work` while holding the leader election Lease, and return its result.
 
         No replica runs controllers or in-process kubelets in the meantime.

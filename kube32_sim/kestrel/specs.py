@@ -5,11 +5,9 @@ Booleans and floats are not accepted as integers, and null is not the same as an
 """
 
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 
 from kube32_sim.kestrel.models import TOPOLOGIES, Amounts, Labels, Node, PodSpec, Taint, Term, Toleration, build_request
-
-T = TypeVar("T")
 
 TAINT_EFFECTS = ("NoSchedule", "NoExecute")
 PREEMPTION_POLICIES = ("PreemptLowerPriority", "Never")
@@ -108,7 +106,7 @@ def _require_object(value: Any, field: str, keys: frozenset[str], required: tupl
     return value
 
 
-def _parse_list(value: Any, field: str, parse_item: Callable[[Any, str], T]) -> tuple[T, ...]:
+def _parse_list[T](value: Any, field: str, parse_item: Callable[[Any, str], T]) -> tuple[T, ...]:
     if type(value) is not list:
         raise InvalidSpecError(f"{field}: must be a list")
     return tuple(parse_item(item, f"{field}[{index}]") for index, item in enumerate(value))

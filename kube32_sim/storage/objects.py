@@ -12,13 +12,11 @@ from collections import OrderedDict
 from collections.abc import Callable, Sequence
 from operator import itemgetter
 from sys import intern
-from typing import Any, Literal, NamedTuple, TypeVar
+from typing import Any, Literal, NamedTuple
 
 import orjson
 
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
-
-T = TypeVar("T")
 
 _VERSIONED_PREFIX = b'{"metadata":{"resourceVersion":"%d",'
 _UNVERSIONED_PREFIX = b'{"metadata":{'
@@ -295,7 +293,7 @@ class StoredObject:
         start = raw.rfind(b"," + _MANAGED_FIELDS_MARKER, 0, end)  # They come last in the metadata.
         return raw if start < 0 else raw[:start] + raw[end - 1 :]
 
-    def summarize(self, function: Callable[[JsonObject], T]) -> T:
+    def summarize[T](self, function: Callable[[JsonObject], T]) -> T:
         """Return `function(self.get_object())`, which is computed once and retained for as long as this revision.
 
         `function` must be pure and long-lived, and its result should be small.

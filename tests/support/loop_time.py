@@ -6,9 +6,6 @@ These timeouts ignore the cluster's virtual clock. Each test has its own event l
 import asyncio
 import time
 from collections.abc import Awaitable
-from typing import TypeVar
-
-T = TypeVar("T")
 
 STEP = 0.005
 """Maximum number of seconds that one event loop iteration counts for."""
@@ -44,7 +41,7 @@ def pace_event_loop() -> PacedClock:
     return loop.time
 
 
-async def fast_forward(awaitable: Awaitable[T]) -> T:
+async def fast_forward[T](awaitable: Awaitable[T]) -> T:
     """Await a result without idling, by making every event loop iteration count for the maximum time."""
     clock, future = pace_event_loop(), asyncio.ensure_future(awaitable)
     while not future.done():

@@ -1,14 +1,11 @@
 """Split randomized and repeated tests between the regular suite, the slow suite and long runs."""
 
 import os
-from typing import TypeVar
 
 import pytest
 
-T = TypeVar("T")
 
-
-def choose_size(usual: T, *, long: T) -> T:
+def choose_size[T](usual: T, *, long: T) -> T:
     """Return the amount of work that a test does: `long` if `LONG_TESTS=1` is set, and otherwise `usual`."""
     return long if os.environ.get("LONG_TESTS") == "1" else usual
 

@@ -8,11 +8,8 @@ import asyncio
 import time
 from collections.abc import Awaitable, Callable
 from inspect import iscoroutine
-from typing import TypeVar
 
 from kube32_sim.apimachinery.clock.base import Clock
-
-T = TypeVar("T")
 
 WAIT_TIMEOUT = 60
 """Seconds after which a step that should succeed is considered to hang."""
@@ -39,7 +36,7 @@ class Stopwatch:
         return min(minimum + (time.monotonic() - self._started) / 10, 0.25)
 
 
-def poll(condition: Callable[[], T], timeout: float = WAIT_TIMEOUT) -> T:
+def poll[T](condition: Callable[[], T], timeout: float = WAIT_TIMEOUT) -> T:
     """Call `condition` until its result is true or the timeout expires, and return the last result."""
     stopwatch = Stopwatch()
     while not (result := condition()) and not stopwatch.reached(timeout):
@@ -47,14 +44,16 @@ def poll(condition: Callable[[], T], timeout: float = WAIT_TIMEOUT) -> T:
     return result
 
 
-def until(condition: Callable[[], T], description: str, timeout: float = WAIT_TIMEOUT) -> T:
+def until[T](condition: Callable[[], T], description: str, timeout: float = WAIT_TIMEOUT) -> T:
     """Return the first true result of `condition`, or fail the test."""
     result = poll(condition, timeout)
     assert result, f"timed out after {timeout:.0f} s: {description} (got {result!r})"
     return result
 
 
-async def eventually(condition: Callable[[], T | Awaitable[T]], description: str, timeout: float = WAIT_TIMEOUT) -> T:
+async def eventually[T](
+    condition: Callable[[], T | Awaitable[T]], description: str, timeout: float = WAIT_TIMEOUT
+) -> T:
     """Like `until`, but keeps the event loop running. `condition` may be asynchronous."""
     stopwatch = Stopwatch()
     while True:
@@ -67,7 +66,7 @@ async def eventually(condition: Callable[[], T | Awaitable[T]], description: str
         await asyncio.sleep(interval)
 
 
-async def step_until(clock: Clock, condition: Callable[[], Awaitable[T]], description: str, within: float) -> T:
+async def step_until[T](clock: Clock, condition: Callable[[], Awaitable[T]], description: str, within: float) -> T:
     """Fire one timer at a time until `condition` returns a true result, or fail the test after `within` seconds.
 
     Unlike the handle's `wait_for`, this skips no heartbeats, so the condition can be about anything.

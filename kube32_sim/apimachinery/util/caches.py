@@ -5,17 +5,13 @@ import sys
 from collections import OrderedDict
 from collections.abc import Callable
 from threading import Lock
-from typing import TypeVar
-
-K = TypeVar("K")
-T = TypeVar("T")
 
 MAX_ENTRIES = 1024
 MAX_KEY_LENGTH = 256
 ENTRY_BYTES = 256  # approximate memory use of a ContentCache's entry without its result
 
 
-class BoundedDict(OrderedDict[K, T]):
+class BoundedDict[K, T](OrderedDict[K, T]):
     """A dict that drops the least recently stored entry when it has more than `limit`."""
 
     def __init__(self, limit: int = sys.maxsize) -> None:  # `copy` passes no limit, and restores it afterwards.
@@ -29,7 +25,7 @@ class BoundedDict(OrderedDict[K, T]):
             self.popitem(last=False)
 
 
-class _ResultCache(BoundedDict[str, T]):
+class _ResultCache[T](BoundedDict[str, T]):
     """The results of a function by argument, computed on first access."""
 
     def __init__(self, function: Callable[[str], T], limit: int) -> None:
@@ -43,7 +39,7 @@ class _ResultCache(BoundedDict[str, T]):
         return result
 
 
-def memoize_short_strings(function: Callable[[str], T], limit: int = MAX_ENTRIES) -> Callable[[str], T]:
+def memoize_short_strings[T](function: Callable[[str], T], limit: int = MAX_ENTRIES) -> Callable[[str], T]:
     """Cache a pure function of one string. Callers share the results and must not modify them.
 
     Unlike `functools.lru_cache`, this does not retain long arguments, with which a client could fill the memory.

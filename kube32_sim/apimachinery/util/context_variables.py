@@ -3,13 +3,10 @@
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
-from typing import TypeVar
-
-T = TypeVar("T")
 
 
 @contextmanager
-def set_temporarily(variable: ContextVar[T], value: T) -> Iterator[None]:
+def set_temporarily[T](variable: ContextVar[T], value: T) -> Iterator[None]:
     """Give the variable a value within the block, and in the tasks that the block creates."""
     token = variable.set(value)
     try:

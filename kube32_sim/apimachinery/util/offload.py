@@ -12,14 +12,11 @@ from collections.abc import Callable
 from contextvars import ContextVar, copy_context
 from dataclasses import dataclass
 from functools import wraps
-from typing import Any, ParamSpec, TypeVar
+from typing import Any
 from weakref import WeakValueDictionary
 
 from kube32_sim.apimachinery.clock.base import is_tracked_in_lockstep
 from kube32_sim.apimachinery.util.metrics import stopwatch
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 LARGE_INPUT_BYTES = 32 << 10
 MAX_INLINE_WORK = 50_000  # in the units of `report_work`
@@ -44,7 +41,7 @@ _CURRENT_STEP: ContextVar[_StepState | None] = ContextVar("current_step", defaul
 _RESTART_SLOTS: WeakValueDictionary[asyncio.AbstractEventLoop, asyncio.Semaphore] = WeakValueDictionary()
 
 
-async def run_step(step: Callable[..., T], *args: Any, size: int = 0) -> T:
+async def run_step[T](step: Callable[..., T], *args: Any, size: int = 0) -> T:
     """Return `step(*args)`, offloading it if `size`, the length of its input in bytes, is large.
 
     A step that exceeds `MAX_INLINE_WORK` on the event loop is interrupted and restarted in a worker thread, so a step
@@ -66,7 +63,7 @@ async def run_step(step: Callable[..., T], *args: Any, size: int = 0) -> T:
         return await offload(step, *args)
 
 
-async def offload(step: Callable[..., T], *args: Any) -> T:
+async def offload[T](step: Callable[..., T], *args: Any) -> T:
     """Return `step(*args)`, computed in a worker thread unless a clock in lockstep tracks the calling task.
 
     If the caller is cancelled, the step stops at its next call to `report_work`.
@@ -112,7 +109,7 @@ def _hand_off_gil(loop: asyncio.AbstractEventLoop) -> None:
     resumed.wait(HANDOFF_TIMEOUT)
 
 
-def run_on_event_loop(function: Callable[P, T]) -> Callable[P, T]:
+def run_on_event_loop[**P, T](function: Callable[P, T]) -> Callable[P, T]:
     """Decorate a function that uses mutable cluster state, so that calls from offloaded steps run on the event loop."""
 
     async def call(*args: P.args, **kwargs: P.kwargs) -> T:

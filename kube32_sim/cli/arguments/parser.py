@@ -7,14 +7,12 @@ import sys
 import textwrap
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import takewhile
-from typing import TYPE_CHECKING, Any, NoReturn, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Any, NoReturn, TypeAlias
 
 from kube32_sim.apimachinery.output.commands import get_program_name, is_started_by_run_py
 from kube32_sim.apimachinery.output.terminal import escape_unprintable
 from kube32_sim.options import format_choices, format_invalid_value
 from kube32_sim.options.values import Duration
-
-T = TypeVar("T")
 
 RUN_PY_COMMANDS = ("kubectl", "test")
 """Commands that only `run.py` provides."""
@@ -154,7 +152,7 @@ SERVER_LOOKUP_HELP = (
 """Help paragraph for commands that connect to a server."""
 
 
-def to_argument_type(parse: Callable[[str], T]) -> Callable[[str], T]:
+def to_argument_type[T](parse: Callable[[str], T]) -> Callable[[str], T]:
     """Adapt a function that raises ValueError with a reason, which argparse would discard, for use as a `type`."""
 
     def parse_argument(text: str) -> T:

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Callable, Coroutine
-from typing import Any, TypeVar
+from typing import Any
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.output.terminal import print_stderr
@@ -11,11 +11,10 @@ from kube32_sim.client.http import ForeignServerError, HttpClient
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.options import CommandError
 
-T = TypeVar("T")
 REQUEST_TIMEOUT = 60.0
 
 
-def call_server(
+def call_server[T](
     access: Access,
     call: Callable[[Client], Coroutine[Any, Any, T]],
     explain_error: Callable[[ApiError], str] = lambda error: "",

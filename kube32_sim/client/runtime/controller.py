@@ -5,7 +5,7 @@ with the expected ones. An action's `cause` is ignored in comparisons.
 """
 
 from abc import abstractmethod
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Protocol
 
@@ -13,7 +13,7 @@ from kube32_sim.apimachinery.selectors import EVERYTHING, LabelSelector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause
 from kube32_sim.client import Resource
-from kube32_sim.client.runtime.groups import Classifier, Groups, K, Scope
+from kube32_sim.client.runtime.groups import Classifier, Groups, Scope
 from kube32_sim.client.runtime.lister import StoreLister
 from kube32_sim.storage.objects import Event, StoredObject
 
@@ -183,7 +183,7 @@ class Lister(Protocol):
     def decode(self, objects: Iterable[StoredObject]) -> Sequence[JsonObject]:
         """Decode objects, unless `Controller.select_prefetched` has had that done."""
 
-    def group(self, scope: Scope, classify: Classifier[K]) -> Groups[K]:
+    def group[K: Hashable](self, scope: Scope, classify: Classifier[K]) -> Groups[K]:
         """Return the current objects of a scope by class, for use until the next write.
 
         Only the objects that have changed since the last call with equal arguments are classified.

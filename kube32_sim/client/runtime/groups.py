@@ -2,15 +2,13 @@
 
 from collections.abc import Callable, Collection, Hashable, Iterator
 from itertools import count
-from typing import Generic, NamedTuple, TypeVar
+from typing import NamedTuple
 
 from kube32_sim.apimachinery.selectors import EVERYTHING, LabelSelector
 from kube32_sim.client import Resource
 from kube32_sim.storage.objects import StoredObject
 
-K = TypeVar("K", bound=Hashable)
-
-Classifier = Callable[[StoredObject], K | None]
+type Classifier[K] = Callable[[StoredObject], K | None]
 """Returns an object's class, or None to leave it out. Equal classifiers must agree, as frozen dataclasses do."""
 
 
@@ -27,7 +25,7 @@ class Scope(NamedTuple):
         return has_owner and stored.namespace == self.namespace and self.selector.matches(stored.labels)
 
 
-class Groups(Generic[K]):
+class Groups[K: Hashable]:
     """Objects by class, such as a workload's pods by their state. There should be few classes.
 
     Only the keys are kept, so the groups of a deleted workload do not retain its pods.

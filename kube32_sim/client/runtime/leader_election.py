@@ -14,7 +14,7 @@ import math
 from collections.abc import Awaitable, Callable, Coroutine
 from contextlib import AbstractContextManager, AsyncExitStack, nullcontext
 from dataclasses import dataclass, replace
-from typing import Any, TypeVar
+from typing import Any
 
 from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339_micro
@@ -29,7 +29,6 @@ from kube32_sim.storage.interface import StoreUnavailableError
 
 log = logging.getLogger(__name__)
 
-T = TypeVar("T")
 
 BORROWER_SUFFIX = "_borrows"  # marks the identity of a holder that takes the Lease for a single operation
 _MAX_BORROW_ATTEMPTS = 10  # an attempt can conflict with the leader's renewal
@@ -200,7 +199,7 @@ class LeaderElector:
         finally:
             cancel()
 
-    async def run_with_lease(self, work: Callable[[], Awaitable[T]]) -> T:
+    async def run_with_lease[T](self, work: Callable[[], Awaitable[T]]) -> T:
         """Acquire the Lease temporarily, run `work`, release the Lease and return the result of `work`.
 
         The store rejects the previous leader's writes while `work` runs.

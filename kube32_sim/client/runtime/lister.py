@@ -1,6 +1,6 @@
 """Give controllers read access to the store and notify them of changes."""
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from functools import partial
 from typing import Any, NamedTuple
 
@@ -9,7 +9,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.caches import BoundedDict
 from kube32_sim.apimachinery.util.tasks import yield_to_loop
 from kube32_sim.client import Resource
-from kube32_sim.client.runtime.groups import Classifier, Groups, K, Scope
+from kube32_sim.client.runtime.groups import Classifier, Groups, Scope
 from kube32_sim.storage.changes import ChangeLog
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
@@ -73,7 +73,7 @@ class StoreLister:
     def decode(self, objects: Iterable[StoredObject]) -> Sequence[JsonObject]:
         return [stored.get_object() for stored in objects]
 
-    def group(self, scope: Scope, classify: Classifier[K]) -> Groups[K]:
+    def group[K: Hashable](self, scope: Scope, classify: Classifier[K]) -> Groups[K]:
         groups, _ = self._refresh_groups(scope, classify)
         return groups
 
@@ -81,7 +81,7 @@ class StoreLister:
         _, changed = self._refresh_groups(scope, _classify_alike)
         return changed
 
-    def _refresh_groups(self, scope: Scope, classify: Classifier[K]) -> tuple[Groups[K], Sequence[StoredObject]]:
+    def _refresh_groups[K: Hashable](self, scope: Scope, classify: Classifier[K]) -> tuple[Groups[K], Sequence[StoredObject]]:
         """Bring a scope's groups up to date. Return them with the objects that had to be classified."""
         group_resource = scope.resource.group_resource
         log = self._store.get_changes(group_resource)

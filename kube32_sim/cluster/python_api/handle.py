@@ -7,7 +7,7 @@ from collections.abc import Callable, Coroutine, Mapping, Sequence
 from contextlib import AbstractContextManager
 from contextvars import copy_context
 from functools import partial, wraps
-from typing import TYPE_CHECKING, Any, Concatenate, NoReturn, ParamSpec, Protocol, TypeVar, Unpack, cast, overload
+from typing import TYPE_CHECKING, Any, Concatenate, NoReturn, Protocol, Unpack, cast, overload
 
 from kube32_sim.apimachinery.clock import process
 from kube32_sim.apimachinery.clock.process import ProcessClock, ProgramSource
@@ -33,19 +33,14 @@ from kube32_sim.features.pacing.concurrent_code import (
 )
 from kube32_sim.options import CommandError, OptionError, OptionKeywords, ServeOptions
 
-P = ParamSpec("P")
-T = TypeVar("T")
-T_co = TypeVar("T_co", covariant=True)
-AsyncMethod = TypeVar("AsyncMethod", bound=Callable[..., Coroutine[Any, Any, Any]])
 
-
-class _Method(Protocol[P, T_co]):
+class _Method[**P, T](Protocol):
     """The type of a generated method. ty does not bind `self` to a class attribute that is only a `Callable`."""
 
     @overload
-    def __get__(self, handle: None, owner: type, /) -> Callable[Concatenate[Any, P], T_co]: ...
+    def __get__(self, handle: None, owner: type, /) -> Callable[Concatenate[Any, P], T]: ...
     @overload
-    def __get__(self, handle: _Handle, owner: type | None = None, /) -> Callable[P, T_co]: ...
+    def __get__(self, handle: _Handle, owner: type | None = None, /) -> Callable[P, T]: ...
 
 
 def _call_operation(
@@ -99,7 +94,7 @@ def _prepare_error(error: Exception, operations: ClusterOperations, method: str 
     return public
 
 
-def _build_blocking_method(
+def _build_blocking_method[**P, T](
     operation: Callable[Concatenate[ClusterOperations, P], Coroutine[Any, Any, T]],
 ) -> _Method[P, T]:
     name = operation.__name__
@@ -123,7 +118,7 @@ def _build_blocking_method(
     return cast("_Method[P, T]", method)
 
 
-def _require_await(method: AsyncMethod) -> AsyncMethod:
+def _require_await[AsyncMethod: Callable[..., Coroutine[Any, Any, Any]]](method: AsyncMethod) -> AsyncMethod:
     """Make a call of a method fail the test or the block, unless it is awaited."""
 
     @wraps(method)
@@ -136,7 +131,7 @@ def _require_await(method: AsyncMethod) -> AsyncMethod:
     return cast("AsyncMethod", call)
 
 
-def _build_async_method(
+def _build_async_method[**P, T](
     operation: Callable[Concatenate[ClusterOperations, P], Coroutine[Any, Any, T]],
 ) -> _Method[P, Coroutine[Any, Any, T]]:
     name = operation.__name__

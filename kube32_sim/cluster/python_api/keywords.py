@@ -3,10 +3,6 @@
 import inspect
 from collections.abc import Callable, Sequence
 from functools import wraps
-from typing import ParamSpec, TypeVar
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 
 def describe_extra_arguments(method: Callable[..., object], args: Sequence[object]) -> str | None:
@@ -20,7 +16,7 @@ def describe_extra_arguments(method: Callable[..., object], args: Sequence[objec
     return f"{method.__name__}() got too many positional arguments, and takes {options} only by keyword"
 
 
-def explain_extra_arguments(method: Callable[P, T]) -> Callable[P, T]:
+def explain_extra_arguments[**P, T](method: Callable[P, T]) -> Callable[P, T]:
     """Make a method raise a TypeError with the message of `describe_extra_arguments`, instead of Python's."""
 
     @wraps(method)

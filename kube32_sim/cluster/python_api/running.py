@@ -9,7 +9,7 @@ from collections.abc import Coroutine
 from concurrent.futures import ThreadPoolExecutor
 from contextvars import copy_context
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from kube32_sim.apimachinery.clock.process import RunningProgram
 from kube32_sim.apimachinery.util.tasks import finish_despite_cancellation
@@ -21,8 +21,6 @@ from kube32_sim.cluster.python_api.kubeconfig_variable import add_kubeconfig, re
 from kube32_sim.cluster.python_api.operations import ClusterOperations
 from kube32_sim.cluster.python_api.unawaited import UnawaitedCalls
 from kube32_sim.features.pacing.concurrent_code import CALLER_TASKS, awaits_current_task, list_other_tasks
-
-T = TypeVar("T")
 
 
 class RunningCluster:
@@ -59,13 +57,13 @@ class RunningCluster:
         if self.engine.clock.mode != "Real":
             await self.engine.settle()
 
-    def run(self, coroutine: Coroutine[Any, Any, T]) -> T:
+    def run[T](self, coroutine: Coroutine[Any, Any, T]) -> T:
         """Run a coroutine in the background thread, and block until it returns."""
         __tracebackhide__ = True
         self._refuse_if_closed(coroutine)
         return self._background.run(coroutine)
 
-    async def run_async(self, coroutine: Coroutine[Any, Any, T]) -> T:
+    async def run_async[T](self, coroutine: Coroutine[Any, Any, T]) -> T:
         """Run a coroutine on the cluster's event loop, and await its result on the current one."""
         __tracebackhide__ = True
         self._refuse_if_closed(coroutine)

@@ -6,9 +6,7 @@ import sys
 import threading
 from collections.abc import Callable, Coroutine
 from types import CoroutineType
-from typing import Any, NamedTuple, TypeVar, cast
-
-T = TypeVar("T")
+from typing import Any, NamedTuple, cast
 
 
 class _Call(NamedTuple):
@@ -23,7 +21,9 @@ class UnawaitedCalls:
     def __init__(self) -> None:
         self._calls: dict[Coroutine[Any, Any, Any], _Call] = {}
 
-    def track(self, function: Callable[[], Coroutine[Any, Any, T]], name: str, location: str) -> Coroutine[Any, Any, T]:
+    def track[T](
+        self, function: Callable[[], Coroutine[Any, Any, T]], name: str, location: str
+    ) -> Coroutine[Any, Any, T]:
         """Return a coroutine that awaits `function()`, for a call of the method `name`."""
 
         async def run() -> T:

@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import cached_property
 from math import ceil, inf
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from kube32_controllers.common.node_monitor import NodeMonitorBase, is_marked_unknown, is_self_reported
 from kube32_controllers.kube32.eviction import compute_eviction_time
@@ -33,14 +33,13 @@ from kube32_sim.features.why.objects import list_pods
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import StoredObject
 
-C = TypeVar("C", bound=Controller)
 _Entry = tuple[float, str]  # a Unix time, and a line that says what happens then
 
 
 class Controllers(Protocol):
     """The running controllers. See `ControllerManager`."""
 
-    def find_controller(self, kind: type[C]) -> C | None: ...
+    def find_controller[C: Controller](self, kind: type[C]) -> C | None: ...
 
 
 def _is_silenced(node: JsonObject) -> bool:

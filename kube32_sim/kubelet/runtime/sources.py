@@ -5,7 +5,7 @@ that order (see docs/reference/containers.md).
 """
 
 from math import inf
-from typing import Literal, NamedTuple, TypeVar, get_args
+from typing import Literal, NamedTuple, get_args
 
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
@@ -30,8 +30,6 @@ from kube32_sim.kubelet.runtime.interface import (
     is_wasm_container,
 )
 from kube32_sim.kubelet.runtime.records import AttemptRecord
-
-T = TypeVar("T")
 
 Description = Literal["none", "outcome", "program"]
 """What a test says about a container: nothing, only what it does, or which program stands in for its own."""
@@ -222,7 +220,7 @@ def get_annotated_log(pod: JsonObject) -> str | None:
     return get_annotations(pod).get(LOG)
 
 
-def _first(*values: T | None, default: T) -> T:
+def _first[T](*values: T | None, default: T) -> T:
     for value in values:
         if value is not None:
             return value

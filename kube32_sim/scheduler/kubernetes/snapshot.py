@@ -8,7 +8,7 @@ The functions must be pure, and callers must not modify the arrays.
 from collections import Counter
 from collections.abc import Callable, Hashable
 from dataclasses import dataclass, field, replace
-from typing import Any, NamedTuple, TypeVar, cast
+from typing import Any, NamedTuple, cast
 
 import numpy as np
 from numpy.typing import NDArray
@@ -24,7 +24,6 @@ from kube32_sim.scheduler.kubernetes.profiles import DEFAULT_PROFILE, KubeSchedu
 Mask = NDArray[np.bool_]
 Numbers = NDArray[np.int64]
 Rows = Numbers | slice
-T = TypeVar("T")
 
 MAX_SCORE = 100
 MAX_CACHED_ARRAYS = 512
@@ -157,7 +156,7 @@ class Snapshot:
         for term in pod.affinity + pod.preferred_pods:
             _adjust_count(self.scored_terms, term, sign)
 
-    def get_or_compute(self, compute: Callable[..., T], *args: Hashable) -> T:
+    def get_or_compute[T](self, compute: Callable[..., T], *args: Hashable) -> T:
         """Return `compute(snapshot, *args)`, which is cached until a node changes and must not depend on pods."""
         key = compute, args
         result: T | None = self._node_results.pop(key, None)
@@ -166,7 +165,7 @@ class Snapshot:
         self._node_results[key] = result
         return result
 
-    def index_objects(self, kind: str, build: Callable[[list[JsonObject]], T]) -> T:
+    def index_objects[T](self, kind: str, build: Callable[[list[JsonObject]], T]) -> T:
         """Return `build(objects)` for all objects of a related kind, which is cached until one of them changes."""
         version = self.cache.object_versions[kind]
         if self._indexes.get(build, (None,))[0] != version:
@@ -265,7 +264,7 @@ def _build_topology(snapshot: Snapshot, key: str) -> Topology:
     return Topology(labeled, np.array(domains, np.int64), len(numbers) == len(values) and None not in values)
 
 
-def _adjust_count(counts: Counter[T], key: T, amount: int) -> None:
+def _adjust_count[T](counts: Counter[T], key: T, amount: int) -> None:
     counts[key] += amount
     if not counts[key]:
         del counts[key]

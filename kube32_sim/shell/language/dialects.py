@@ -1,12 +1,10 @@
 """Decide what to do where shells differ."""
 
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from kube32_sim.shell.errors import NotSimulated, UnknownFailure, unsupported
 from kube32_sim.shell.system.assumptions import Assumptions
 from kube32_sim.shell.system.image import Dialect
-
-T = TypeVar("T")
 
 
 class Dialects(NamedTuple):
@@ -28,7 +26,7 @@ class Dialects(NamedTuple):
             self.assumptions.add("shell", f"the image's sh has `{feature}`")
         return self.possible != ("dash",)
 
-    def choose(self, what: str, *, ash: T, dash: T, bash: T) -> T:
+    def choose[T](self, what: str, *, ash: T, dash: T, bash: T) -> T:
         """Return the value for the dialect. Raise NotSimulated, naming `what`, if the possible dialects disagree."""
         values = {"ash": ash, "dash": dash, "bash": bash}
         chosen = values[self.possible[0]]

@@ -4,7 +4,7 @@ import errno
 import functools
 from collections.abc import Callable, Coroutine
 from dataclasses import dataclass, field
-from typing import Any, Concatenate, Literal, NamedTuple, ParamSpec, TypeVar
+from typing import Any, Concatenate, Literal, NamedTuple
 
 from kube32_sim.shell.errors import NotSimulated, quote, unsupported
 from kube32_sim.shell.system import permissions
@@ -22,9 +22,6 @@ from kube32_sim.shell.system.mounts import (
 )
 from kube32_sim.shell.system.permissions import EXECUTE, READ, WRITE
 from kube32_sim.shell.system.volumes import ENTRY_BYTES, Kind, Node, Volume, split_path
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 OpenMode = Literal["read", "write", "append"]
 
@@ -83,7 +80,7 @@ class FileAccess:
     calls: int = 0
     assumed: str = ""
 
-    def call(self, function: Callable[[], T]) -> T:
+    def call[T](self, function: Callable[[], T]) -> T:
         """Make a system call, and record its cost and its assumption unless it must be repeated."""
         self.calls += 1
         self.mounts.visited_entries = 0
@@ -106,7 +103,9 @@ class FileAccess:
             opened.volume.release(opened.node)
 
 
-def _system_call(method: Callable[Concatenate[Files, P], T]) -> Callable[Concatenate[Files, P], Coroutine[Any, Any, T]]:
+def _system_call[**P, T](
+    method: Callable[Concatenate[Files, P], T],
+) -> Callable[Concatenate[Files, P], Coroutine[Any, Any, T]]:
     """Wrap a method so that it is charged in steps.
 
     If it reaches a stale volume, the session pauses until the caller has filled it, and the method is called again.

@@ -1,14 +1,11 @@
 """Parse arguments, and decide what to do where BusyBox and GNU differ."""
 
 from collections.abc import Mapping
-from typing import TypeVar
 
 from kube32_sim.shell.errors import NotSimulated, quote, unsupported
 from kube32_sim.shell.system.image import Toolset
 from kube32_sim.shell.system.processes import Process
 from kube32_sim.shell.text import is_digits
-
-T = TypeVar("T")
 
 _TIME_UNITS = {"s": 1, "m": 60, "h": 3600, "d": 86400}
 
@@ -84,7 +81,7 @@ def reject(process: Process, arguments: list[str]) -> NotSimulated:
     return unsupported(quote(" ".join([process.name, *arguments[:20]])))
 
 
-def choose(process: Process, what: str, *, busybox: T, gnu: T) -> T:
+def choose[T](process: Process, what: str, *, busybox: T, gnu: T) -> T:
     """Return the value for the image's utilities. Raise NotSimulated if they are unknown and it matters."""
     if process.toolset is None and busybox != gnu:
         raise NotSimulated(f"{what} differs between BusyBox and GNU, and the image's {process.name} is unknown")

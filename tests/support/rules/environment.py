@@ -6,14 +6,12 @@ A test that uses only the `ClusterEnv` interface can be marked `all_environments
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import EVENTS, NODES, PODS, Client, Resource
 from kube32_sim.cluster.engine import Engine
 from tests.support.waiting import WAIT_TIMEOUT, step_until
-
-T = TypeVar("T")
 
 FAULT = "sim.kube32.io/fault"
 
@@ -48,7 +46,7 @@ class ClusterEnv(Protocol):
     async def wait(self, seconds: float) -> None:
         """Let `seconds` pass and run all work that becomes due."""
 
-    async def until(self, condition: Callable[[], Awaitable[T]], description: str, within: float) -> T:
+    async def until[T](self, condition: Callable[[], Awaitable[T]], description: str, within: float) -> T:
         """Wait up to `within` cluster seconds for `condition` to return a true value, and return it."""
 
     async def unplug(self, node: str) -> None:
@@ -74,7 +72,7 @@ class VirtualEnv:
     async def wait(self, seconds: float) -> None:
         await self.cluster.advance(seconds)
 
-    async def until(self, condition: Callable[[], Awaitable[T]], description: str, within: float) -> T:
+    async def until[T](self, condition: Callable[[], Awaitable[T]], description: str, within: float) -> T:
         return await step_until(self.cluster.clock, condition, description, within)
 
     async def unplug(self, node: str) -> None:

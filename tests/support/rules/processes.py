@@ -19,7 +19,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import LEASES, NAMESPACES, NODES, PODS, Resource
 from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import Access
-from tests.support.rules.environment import T, Timings, is_ready
+from tests.support.rules.environment import Timings, is_ready
 from tests.support.servers import Server, clean_up_process, running_server, start_command
 from tests.support.waiting import NEVER, WAIT_TIMEOUT, eventually, observe_for
 
@@ -120,7 +120,7 @@ class ProcessEnv:
     async def wait(self, seconds: float) -> None:
         await asyncio.to_thread(observe_for, seconds)
 
-    async def until(self, condition: Callable[[], Awaitable[T]], description: str, within: float) -> T:
+    async def until[T](self, condition: Callable[[], Awaitable[T]], description: str, within: float) -> T:
         return await eventually(condition, description, within + WAIT_TIMEOUT)
 
     async def unplug(self, node: str) -> None:

@@ -1,7 +1,6 @@
 """Provide the helpers that the DaemonSet controllers of both profiles share."""
 
 from collections.abc import Callable, Iterable, Sequence
-from typing import Generic, TypeVar
 
 from kube32_controllers.common.util.pod_control import resolve_int_or_percent
 from kube32_sim.apimachinery.meta import get_name
@@ -12,8 +11,6 @@ from kube32_sim.apis.core.taints import NO_EXECUTE, NO_SCHEDULE, is_tolerated
 from kube32_sim.client import DAEMONSETS, NODES
 from kube32_sim.client.runtime.controller import Lister
 from kube32_sim.scheduler.kubernetes.constraints import parse_node_selector
-
-T = TypeVar("T")
 
 COMPONENT = "daemonset-controller"
 HASH_LABEL = "controller-revision-hash"
@@ -78,7 +75,7 @@ def match_pod_spec(spec: JsonObject, nodes: Iterable[JsonObject]) -> dict[str, b
     return matching
 
 
-class NodeTracker(Generic[T]):
+class NodeTracker[T]:
     """Caches node labels in order to detect the node changes that affect DaemonSets.
 
     Args:

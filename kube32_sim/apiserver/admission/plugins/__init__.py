@@ -9,7 +9,6 @@ Plugins are plain functions that reject a request by raising ApiError.
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TypeVar
 
 from kube32_sim.apimachinery.group_resources import (
     CLAIMS,
@@ -48,7 +47,6 @@ from kube32_sim.apiserver.admission.plugins import (
 )
 from kube32_sim.apiserver.admission.plugins.config import AdmissionConfig as AdmissionConfig
 
-T = TypeVar("T")
 Mutator = Callable[[str, JsonObject, JsonObject | None, WriteContext, AdmissionConfig], None]
 Validator = Callable[[JsonObject, JsonObject | None, WriteContext], None]
 WarningCollector = Callable[[JsonObject, JsonObject | None, WriteContext], Sequence[str]]
@@ -153,7 +151,7 @@ def build_chain(resource_type: ResourceInfo, verb: str, subresource: str, config
     )
 
 
-def _keep_enabled(plugins: Mapping[str, T], config: AdmissionConfig) -> list[T]:
+def _keep_enabled[T](plugins: Mapping[str, T], config: AdmissionConfig) -> list[T]:
     return [plugin for name, plugin in plugins.items() if name in config.plugins]
 
 
