@@ -1,11 +1,12 @@
 """The kinds of fault that users can inject into nodes, pods and API requests.
 
-Each table is written as a type, so that one entry serves type checkers, validation and help. The command-line parser
-imports this module, so it must need only the standard library.
+Each table is written as a type, so that one entry serves type checkers, validation and help. A `type` statement
+would hide the entries from `get_args`. The command-line parser imports this module, so it must need only the standard
+library.
 """
 
 from collections.abc import Mapping
-from typing import Annotated, Literal, NamedTuple, TypeAlias, get_args
+from typing import Annotated, Literal, NamedTuple, get_args
 
 
 class FaultKind(NamedTuple):
@@ -28,7 +29,7 @@ class FaultKind(NamedTuple):
     needs_linux: bool = False
 
 
-NodeFaultName: TypeAlias = (
+NodeFaultName = (
     Annotated[Literal["partitioned"], FaultKind("DURATION", limits=("1s", "720h"), silences_node=True)]
     | Annotated[Literal["stopped"], FaultKind("DURATION", limits=("1s", "720h"), silences_node=True)]
     | Annotated[Literal["flapping"], FaultKind("PERIOD", default="20s", limits=("5s", "24h"), silences_node=True)]
@@ -39,13 +40,13 @@ NodeFaultName: TypeAlias = (
     | Annotated[Literal["shutdown"], FaultKind(needs_linux=True)]
 )
 
-PodFaultName: TypeAlias = (
+PodFaultName = (
     Annotated[Literal["crash"], FaultKind("CODE", default="1", limits=("0", "255"))]
     | Annotated[Literal["oom"], FaultKind()]
     | Annotated[Literal["evict"], FaultKind()]
 )
 
-ApiFaultName: TypeAlias = (
+ApiFaultName = (
     Annotated[Literal["conflict"], FaultKind()]
     | Annotated[Literal["reset"], FaultKind("AFTER")]
     | Annotated[Literal["lost-response"], FaultKind()]

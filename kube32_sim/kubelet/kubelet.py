@@ -8,7 +8,7 @@ import asyncio
 from collections.abc import Coroutine
 from functools import partial
 from math import inf
-from typing import Any, Literal, TypeAlias
+from typing import Any, Literal
 
 from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.clock.timers import do_nothing
@@ -45,7 +45,7 @@ YIELD_EVERY = 8  # pods synced before yielding to the event loop; thousands may 
 
 BOOT_SECONDS = 3.0  # time from reset to first request: ESP-IDF startup, Wi-Fi, DHCP and TLS
 
-StartMode: TypeAlias = Literal["register", "adopt", "boot", "resume"]
+type StartMode = Literal["register", "adopt", "boot", "resume"]
 """How a kubelet joins its cluster.
 
 - `register`: Create the Node, or update it if it exists. Pods that are running on it continue.

@@ -1,11 +1,11 @@
 """Resolve the name of a profile into the system that is simulated and its scheduler."""
 
-from typing import Literal, NamedTuple, TypeAlias, cast, get_args
+from typing import Literal, NamedTuple, cast, get_args
 
 from kube32_sim.options.errors import CommandError
 
-ProfileName: TypeAlias = Literal["kube32", "kestrel", "kubernetes"]
-SchedulerName: TypeAlias = Literal["kube32", "kestrel", "kubernetes"]
+ProfileName = Literal["kube32", "kestrel", "kubernetes"]
+SchedulerName = Literal["kube32", "kestrel", "kubernetes"]
 
 SCHEDULER_PROFILES = get_args(SchedulerName)
 

@@ -6,7 +6,7 @@ import os
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Literal, TypeAlias, TypedDict, Unpack, get_args
+from typing import TYPE_CHECKING, Any, Literal, TypedDict, Unpack, get_args
 
 from kube32_sim.apimachinery.mock_defenses.unmocked import datetime, timedelta
 from kube32_sim.apimachinery.util.hosts import is_loopback
@@ -68,14 +68,14 @@ from kube32_sim.options.values import (
     Time,
 )
 
-FirmwareName: TypeAlias = Literal["baseline", "0.1"]
-ClockMode: TypeAlias = Literal["real", "virtual", "ticking", "shared"]
-UnsimulatedMode: TypeAlias = Literal["assume", "fail"]
+FirmwareName = Literal["baseline", "0.1"]
+ClockMode = Literal["real", "virtual", "ticking", "shared"]
+UnsimulatedMode = Literal["assume", "fail"]
 
 KUBECONFIG = Path("~/.kube/kube32-sim")  # default path that `serve` writes to
 
-DurationLike: TypeAlias = float | str | timedelta
-PathLike: TypeAlias = str | os.PathLike[str]
+DurationLike = float | str | timedelta
+PathLike = str | os.PathLike[str]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

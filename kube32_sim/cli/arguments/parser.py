@@ -7,7 +7,7 @@ import sys
 import textwrap
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import takewhile
-from typing import TYPE_CHECKING, Any, NoReturn, TypeAlias
+from typing import Any, NoReturn
 
 from kube32_sim.apimachinery.output.commands import get_program_name, is_started_by_run_py
 from kube32_sim.apimachinery.output.terminal import escape_unprintable
@@ -140,10 +140,7 @@ def _get_argument_name(action: argparse.Action) -> str:
     return action.option_strings[-1] if action.option_strings else str(action.metavar)
 
 
-if TYPE_CHECKING:
-    Commands: TypeAlias = argparse._SubParsersAction[Parser]
-else:
-    Commands = argparse._SubParsersAction  # The class is not subscriptable at run time.
+type Commands = argparse._SubParsersAction[Parser]
 
 SERVER_LOOKUP_HELP = (
     "The server is taken from --server or --kubeconfig, then from $KUBECONFIG, then from the kubeconfig that `serve` "

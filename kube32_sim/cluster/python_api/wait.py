@@ -5,7 +5,7 @@ from collections import deque
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import ExitStack
 from functools import partial
-from typing import TYPE_CHECKING, TypeAlias, cast
+from typing import TYPE_CHECKING, cast
 
 from kube32_sim.apimachinery.clock.real import IDLE_POLL_SECONDS, RealClock
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
@@ -52,7 +52,7 @@ from kube32_sim.storage.objects import Event, StoredObject
 if TYPE_CHECKING:
     from kube32_sim.apimachinery.clock.shared import SharedClock, SharedWait
 
-Pacer: TypeAlias = "WaitPacer | SharedWait"
+type Pacer = WaitPacer | SharedWait
 
 MAX_LINES = 10  # per section of a failure message
 # A condition with one of these waits for a container to end, crash or restart, which depends on its program.

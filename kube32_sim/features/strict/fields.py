@@ -15,7 +15,7 @@ An entry stands for everything below it, unless it is a table of its own. The ta
 
 from collections.abc import Callable, Mapping
 from enum import Enum, auto
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery.group_resources import (
     CONFIG_MAPS,
@@ -72,7 +72,7 @@ class Field(NamedTuple):
         return self._replace(default=value)
 
 
-Table: TypeAlias = Mapping[str, "Field | Table"]
+type Table = Mapping[str, Field | Table]
 
 
 def _find_unrequested_hardware(resources: JsonObject) -> list[str]:
