@@ -8,7 +8,6 @@ Child tasks inherit both contexts. Single-process stores ignore them.
 from contextlib import AbstractContextManager
 from contextvars import ContextVar
 
-from kube32_sim.apimachinery.util.context_variables import set_temporarily
 from kube32_sim.storage.interface import StoreUnavailableError
 
 CURRENT_TERM: ContextVar[str] = ContextVar("current_term", default="")  # empty if writes are not fenced
@@ -22,14 +21,14 @@ class LeadershipLostError(StoreUnavailableError):
         super().__init__(f"this process is no longer the leader (its term was {term!r}); nothing was written")
 
 
-def fence_writes(term: str) -> AbstractContextManager[None]:
+def fence_writes(term: str) -> AbstractContextManager[object]:
     """Make etcd object writes in this context raise `LeadershipLostError` unless `term` is still current."""
-    return set_temporarily(CURRENT_TERM, term)
+    return CURRENT_TERM.set(term)
 
 
-def acquire_term(term: str) -> AbstractContextManager[None]:
+def acquire_term(term: str) -> AbstractContextManager[object]:
     """Store `term` as the current leader term, atomically with each create or update in this context.
 
     A new leader wraps its Lease write in this context.
     """
-    return set_temporarily(ACQUIRING_TERM, term)
+    return ACQUIRING_TERM.set(term)

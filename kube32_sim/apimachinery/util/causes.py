@@ -11,7 +11,6 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.context_variables import set_temporarily
 
 
 class ObjectRef(NamedTuple):
@@ -74,9 +73,9 @@ _CURRENT_PLACEMENT: ContextVar[dict[str, Placement]] = ContextVar("current_place
 """The placement of the pod that this task is creating, by UID."""
 
 
-def attribute_writes_to(cause: Cause | None) -> AbstractContextManager[None]:
+def attribute_writes_to(cause: Cause | None) -> AbstractContextManager[object]:
     """Attribute the current task's writes within the block to `cause`."""
-    return set_temporarily(CURRENT_CAUSE, cause)
+    return CURRENT_CAUSE.set(cause)
 
 
 def record_placement(pod: JsonObject, placement: Placement) -> None:

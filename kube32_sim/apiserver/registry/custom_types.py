@@ -25,7 +25,6 @@ from kube32_sim.apimachinery.meta import is_condition_true
 from kube32_sim.apimachinery.options import DeleteOptions
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
-from kube32_sim.apimachinery.util.context_variables import set_temporarily
 from kube32_sim.apimachinery.util.offload import run_on_event_loop
 from kube32_sim.apimachinery.util.tasks import cancel_and_wait
 from kube32_sim.apis.apiextensions.naming import FINALIZER, UsedNames, build_terminating_status, compute_status
@@ -199,7 +198,7 @@ class CRDController:
             yield
             return
         async with self._store.guard(f"definitions/{group}"):
-            with set_temporarily(_HOLDS_NAMING_LOCK, True):
+            with _HOLDS_NAMING_LOCK.set(True):
                 yield
 
     def _collect_names_used_by_others(self, group: str, name: str) -> UsedNames:

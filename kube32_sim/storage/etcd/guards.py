@@ -10,7 +10,6 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from contextvars import ContextVar
 from weakref import WeakValueDictionary
 
-from kube32_sim.apimachinery.util.context_variables import set_temporarily
 from kube32_sim.storage.etcd.connection import REQUEST_TIMEOUT
 from kube32_sim.storage.etcd.keys import KeyLayout
 from kube32_sim.storage.interface import StoreUnavailableError
@@ -75,7 +74,7 @@ class GuardManager:
             scope = GuardScope({})
             self.refresh(scope, map(self._keys.build_guard_key, ordered))
             try:
-                with set_temporarily(_CURRENT_SCOPE, scope):
+                with _CURRENT_SCOPE.set(scope):
                     yield
             finally:
                 scope.open = False
@@ -88,7 +87,7 @@ class GuardManager:
         """
         scope = GuardScope(dict.fromkeys(map(self._keys.build_guard_key, subjects), 0), conditional=False)
         try:
-            with set_temporarily(_CURRENT_SCOPE, scope):
+            with _CURRENT_SCOPE.set(scope):
                 yield
         finally:
             scope.open = False
