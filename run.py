@@ -49,7 +49,7 @@ PYTHONS = ("python3.14", "python3.13", "python3.12", "python3.11", "python3.15")
 
 
 def main(arguments: list[str]) -> None:
-    if sys.version_info < (3, 11):  # noqa: UP036 - users may start this script with any Python
+    if sys.version_info < (3, 11):  # Users may start this script with any Python
         run_with_newer_python()
     # Container images often set this. It would make each of the tests' many subprocesses recompile every module.
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)

@@ -81,7 +81,9 @@ class StoreLister:
         _, changed = self._refresh_groups(scope, _classify_alike)
         return changed
 
-    def _refresh_groups[K: Hashable](self, scope: Scope, classify: Classifier[K]) -> tuple[Groups[K], Sequence[StoredObject]]:
+    def _refresh_groups[K: Hashable](
+        self, scope: Scope, classify: Classifier[K]
+    ) -> tuple[Groups[K], Sequence[StoredObject]]:
         """Bring a scope's groups up to date. Return them with the objects that had to be classified."""
         group_resource = scope.resource.group_resource
         log = self._store.get_changes(group_resource)

@@ -24,7 +24,6 @@ from kube32_sim.cluster.python_api.keywords import describe_extra_arguments
 from kube32_sim.cluster.python_api.operations import ClusterOperations
 from kube32_sim.cluster.python_api.program import Program
 from kube32_sim.cluster.python_api.running import RunningCluster
-from kube32_sim.cluster.python_api.unawaited import mark_as_coroutine_function
 from kube32_sim.features.pacing.concurrent_code import (
     BLOCKED_TASKS,
     BLOCKING_METHOD,
@@ -127,7 +126,7 @@ def _require_await[AsyncMethod: Callable[..., Coroutine[Any, Any, Any]]](method:
         location = f"{caller.f_code.co_filename}:{caller.f_lineno}"
         return self._running.unawaited.track(partial(method, self, *args, **kwargs), method.__name__, location)
 
-    mark_as_coroutine_function(call)
+    inspect.markcoroutinefunction(call)  # unittest's `addAsyncCleanup` awaits no other kind of function.
     return cast("AsyncMethod", call)
 
 

@@ -2,7 +2,6 @@
 
 import asyncio
 import inspect
-import sys
 import threading
 from collections.abc import Callable, Coroutine
 from types import CoroutineType
@@ -52,11 +51,3 @@ class UnawaitedCalls:
                 coroutine.close()  # Python would otherwise repeat the problem as a warning.
                 problems.append(f"{call.description} was never awaited, so it did nothing; put `await` before the call")
         return list(dict.fromkeys(problems))
-
-
-def mark_as_coroutine_function(function: Callable[..., object]) -> None:
-    """Make `inspect.iscoroutinefunction` accept a function. unittest's `addAsyncCleanup` awaits no other kind."""
-    if sys.version_info >= (3, 12):
-        inspect.markcoroutinefunction(function)
-    else:  # The flag does not change what a call does, which depends only on the bytecode.
-        function.__code__ = function.__code__.replace(co_flags=function.__code__.co_flags | inspect.CO_COROUTINE)
