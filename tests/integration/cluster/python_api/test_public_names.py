@@ -114,8 +114,14 @@ def test_private_type_is_found_inside_other_types() -> None:
 
 @pytest.mark.parametrize("function", list(list_public_functions()))
 def test_function_returns_no_private_type(function: Any) -> None:
-    source = inspect.unwrap(function)
-    assert find_private_types(eval(source.__annotations__["return"], source.__globals__)) == set()
+    assert find_private_types(inspect.signature(function, eval_str=True).return_annotation) == set()
+
+
+@pytest.mark.parametrize("name", [name for name, value in PUBLIC.items() if inspect.isclass(value)])
+def test_signatures_of_a_class_can_be_read(name: str) -> None:
+    """Reading a signature evaluates its annotations, which fails for a name that only type checkers import."""
+    for member, function in inspect.getmembers(PUBLIC[name], inspect.isfunction):
+        assert str(inspect.signature(function)).startswith("("), member
 
 
 @pytest.mark.parametrize("name", [name for name, value in PUBLIC.items() if dataclasses.is_dataclass(value)])
