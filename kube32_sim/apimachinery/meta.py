@@ -1,6 +1,6 @@
 """Accessors for object metadata, storage keys and selectable fields."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any
 
 from kube32_sim.apimachinery.resources import ResourceType
@@ -138,8 +138,8 @@ def get_annotations(obj: JsonObject) -> JsonObject:
 
 def get_controller_of(obj: JsonObject) -> JsonObject | None:
     """Return the object's controlling owner reference, if any."""
-    owner: JsonObject
-    for owner in obj["metadata"].get("ownerReferences") or ():
+    owners: Sequence[JsonObject] = obj["metadata"].get("ownerReferences") or ()
+    for owner in owners:
         if owner.get("controller"):
             return owner
     return None

@@ -30,7 +30,10 @@ def _with_failover[**P, T](
     """Build a method that forwards a `Client` call to the current replica."""
 
     async def forward(self: FailoverClient, /, *args: P.args, **kwargs: P.kwargs) -> T:
-        return await self._call(lambda client: getattr(client, method.__name__)(*args, **kwargs), is_read=is_read)
+        response: T = await self._call(
+            lambda client: getattr(client, method.__name__)(*args, **kwargs), is_read=is_read
+        )
+        return response
 
     return forward
 

@@ -404,9 +404,9 @@ def _read_exec_config(config: object, directory: Path, source: str) -> JsonObjec
         for entry in env
     ):
         raise KubeconfigError(f"{prefix}.env must be a list of entries whose name and value are strings")
+    command = config["command"]
     if env:
         config = {**config, "env": [{"name": entry["name"], "value": entry.get("value") or ""} for entry in env]}
-    command = config["command"]
     return {**config, "command": str(directory.absolute() / command) if os.path.dirname(command) else command}
 
 

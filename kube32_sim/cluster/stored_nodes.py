@@ -70,7 +70,8 @@ def restore_node_options(options: ServeOptions, store: Store, private: Mapping[s
     try:
         if not record:
             return infer_node_options(options, nodes)
-        restored = replace(options, **record | {"board_file": options.board_file or record.get("board_file")})
+        fields: JsonObject = record | {"board_file": options.board_file or record.get("board_file")}
+        restored = replace(options, **fields)
         load_node_types(restored.board_file)
     except OptionError as error:
         raise StoreError(

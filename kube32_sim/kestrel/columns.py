@@ -7,7 +7,7 @@ must check `NodeColumns.supports` to rule out overflow.
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Any
+from typing import Any, cast
 
 import numpy as np
 from numpy.typing import NDArray
@@ -205,13 +205,10 @@ class NodeColumns:
         (first, second) = self._policy.scored_indexes
         amounts = request.amounts
         remaining = self.free[first] - amounts[first], self.free[second] - amounts[second]
-        scores: IntArray
         if self._policy.scores_by_allocatable:
-            scores = compute_mean(
-                *map(_compute_percent_of_allocatable, remaining, self._allocatable, self._min_percent)
-            )
-            return scores
-        scores = compute_mean(
+            percentages = map(_compute_percent_of_allocatable, remaining, self._allocatable, self._min_percent)
+            return cast("IntArray", compute_mean(*percentages))
+        scores: IntArray = compute_mean(
             compute_percent(remaining[0], self._capacity[0]), compute_percent(remaining[1], self._capacity[1])
         )
         for name, node in self._zero_capacity.items():

@@ -1,6 +1,6 @@
 """Define Kestrel's records for nodes, pods and resource requests."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Hashable, Mapping
 from dataclasses import dataclass
 from typing import NamedTuple, Protocol
 
@@ -41,7 +41,7 @@ class Term(NamedTuple):
     test: LabelTest | None = None
 
 
-class NodeTerm(Protocol):
+class NodeTerm(Hashable, Protocol):
     """A hashable condition on a node's name and labels."""
 
     def matches(self, name: str, labels: Mapping[str, str]) -> bool: ...

@@ -2,7 +2,7 @@
 
 import asyncio
 import logging
-from collections.abc import Callable, Hashable
+from collections.abc import Callable
 from traceback import walk_tb
 from typing import Any
 
@@ -21,7 +21,7 @@ class CrashMonitor:
 
     def __init__(self) -> None:
         self._first_crash: tuple[str, BaseException] | None = None
-        self._logged_origins: set[Hashable] = set()
+        self._logged_origins: set[object] = set()
 
     @property
     def has_crashed(self) -> bool:

@@ -35,7 +35,7 @@ def parse_go_duration(text: str, *, max_nanoseconds: float = MAX_GO_NANOSECONDS)
     if rest == "0":
         return 0
     limit = max_nanoseconds + 1 if text.startswith("-") else max_nanoseconds
-    nanoseconds: int = 0
+    nanoseconds = 0
     for part in _PART.finditer(rest):
         whole, fraction, unit = part.groups()
         if not (whole or fraction) or float(whole or 0) > limit + 1:
@@ -44,7 +44,8 @@ def parse_go_duration(text: str, *, max_nanoseconds: float = MAX_GO_NANOSECONDS)
             problem = f"unknown unit {json.dumps(unit, ensure_ascii=False)}" if unit else "missing unit"
             raise ValueError(f"time: {problem} in duration {quoted}")
         fraction = fraction[:_MAX_FRACTION_DIGITS]
-        nanoseconds += int(f"0{whole.lstrip('0')}{fraction}") * NANOSECONDS_PER_UNIT[unit] // 10 ** len(fraction)
+        divisor: int = 10 ** len(fraction)
+        nanoseconds += int(f"0{whole.lstrip('0')}{fraction}") * NANOSECONDS_PER_UNIT[unit] // divisor
         if part.end() == len(rest) and nanoseconds <= limit:
             return -nanoseconds if text.startswith("-") else nanoseconds
     raise ValueError(f"time: invalid duration {quoted}")

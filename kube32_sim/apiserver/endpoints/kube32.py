@@ -146,7 +146,8 @@ class Kube32Handler:
         if (actual := sha256(image).hexdigest()) != status["sha256"]:
             message = f"the sha256 parameter is {status['sha256']}, but the uploaded image has the digest {actual}"
             await self._delete_blobs()
-            await self._blobs.write(FIRMWARE_BLOB, **status | {"phase": "Failed", "message": message})
+            failure: JsonObject = status | {"phase": "Failed", "message": message}
+            await self._blobs.write(FIRMWARE_BLOB, **failure)
             raise ApiError(422, "Invalid", message)
         version = _VERSION_PATTERN.search(image)
         return {"phase": "Staged", **({"version": version[1].decode()} if version else {})}

@@ -248,7 +248,7 @@ class _Session:
 
 
 def _get_container_spec(pod: JsonObject, name: str) -> JsonObject:
-    containers = (container for field in logs.CONTAINER_FIELDS for container in pod["spec"].get(field) or ())
+    containers: list[JsonObject] = [spec for field in logs.CONTAINER_FIELDS for spec in pod["spec"].get(field) or ()]
     return next(container for container in containers if container["name"] == name)
 
 

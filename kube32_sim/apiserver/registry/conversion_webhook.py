@@ -58,8 +58,8 @@ class ConversionWebhook:
             storage.with_version_marker(await self._convert(obj, self._version.api_version, storage))
         )
 
-    async def _convert(self, obj: JsonObject, source: str, target: CustomVersion) -> JsonObject:
-        obj = orjson.loads(orjson.dumps(obj))
+    async def _convert(self, original: JsonObject, source: str, target: CustomVersion) -> JsonObject:
+        obj: JsonObject = orjson.loads(orjson.dumps(original))
         obj.pop("apiVersion", None)
         if source == target.api_version or not any(obj.values()):  # The field manager also converts empty objects.
             return obj

@@ -352,7 +352,7 @@ class LeaderElector:
             return False
         return self._clock.monotonic() < self._observed_time + record.duration
 
-    def _build_term_context(self) -> AbstractContextManager[None]:
+    def _build_term_context(self) -> AbstractContextManager[object]:
         """Return a context in which writing the Lease starts a new term, unless this replica already leads."""
         if self.is_leader:
             return nullcontext()

@@ -24,7 +24,7 @@ def iter_keys(pod: JsonObject, objects: object) -> Iterator[int]:
     annotations, such as a launcher's tasks, share the second.
     """
     metadata = pod["metadata"]
-    spec = {**pod["spec"], "nodeName": None, "hostname": None, "affinity": None}
+    spec: JsonObject = {**pod["spec"], "nodeName": None, "hostname": None, "affinity": None}
     text = _encode(spec, metadata["namespace"], objects, metadata.get("annotations"))
     yield hash(text)
     if len(text) < _SMALL_POD_BYTES and not any(string in text for string in _SUSPICIOUS_STRINGS):

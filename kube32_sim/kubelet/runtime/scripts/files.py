@@ -229,7 +229,9 @@ def _find_user(
         name = image.find_name("user", uid)
         gid = f"the group of {uid} in {reference}" if name is None else groups_by_name[name]
     context = pod["spec"].get("securityContext") or {}
-    groups = {*(context.get("supplementalGroups") or ()), context.get("fsGroup")} - {None}
+    groups = {
+        group for group in (*(context.get("supplementalGroups") or ()), context.get("fsGroup")) if group is not None
+    }
     if stock is not None and uid == 0 and context.get("supplementalGroupsPolicy") != "Strict":
         groups.update(stock.root_groups)
     return User(uid, gid, tuple(sorted(groups)), _list_capabilities(spec))
