@@ -76,9 +76,8 @@ def _add_load_action(actions: Commands) -> None:
     load.add_argument(
         "--strict",
         action="store_true",
-        help="Fail without loading anything if the file has lost objects since it was saved, a resource type is not "
-        "served, a field is unknown, an admission webhook is external, or a pin annotation or inline module is "
-        "malformed.",
+        help="Fail without loading anything if a resource type is not served, a field is unknown, a webhook is "
+        "external, or a pin annotation or inline module is malformed.",
     )
     load.add_argument(
         "--leave-nodes", action="store_true", help="Do not start simulated kubelets for the loaded nodes."

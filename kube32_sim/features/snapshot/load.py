@@ -45,13 +45,10 @@ async def load(
     """Upload and import a snapshot under `name`, calling `progress` with each part's object count.
 
     Raises:
-        CommandError: Objects are invalid or conflict, in which case the message lists their source locations. Or the
-            load is strict, and a file has lost objects.
+        CommandError: Objects are invalid or conflict, in which case the message lists their source locations.
         ApiError: The server rejected the request for another reason.
         UnreachableError: The server cannot be reached.
     """
-    if options.strict and objects.losses:
-        raise CommandError("\n".join([*objects.losses, "nothing was loaded; to load what is left, omit --strict"]))
     problems: list[str] = []
     hint = ""
     response: JsonObject = {}
@@ -80,7 +77,7 @@ async def load(
         lines = [*problems[:MAX_ERRORS], *([f"and {omitted} more"] if omitted > 0 else []), f"nothing was loaded{hint}"]
         raise CommandError("\n".join(lines))
     status = response["status"]
-    notes = [*objects.losses, *objects.left_out, *(status.get("notes") or ())]
+    notes = [*objects.left_out, *(status.get("notes") or ())]
     if objects.header.get("hiddenSecrets"):
         notes.append("the Secrets have placeholders for values, because the snapshot was saved without --with-secrets")
     return LoadResult(status.get("loaded", 0), status.get("replaced", 0), notes)

@@ -17,7 +17,7 @@ from kube32_sim.apimachinery.inputs.text import InputError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import sim
 from kube32_sim.client.manifests import Manifest, ManifestError, is_list, parse_manifests
-from kube32_sim.features.snapshot.content import read_content
+from kube32_sim.features.snapshot.content import is_snapshot, read_content
 from kube32_sim.features.snapshot.files import STDIO, YAML_DOCUMENT_END
 from kube32_sim.options import BASELINE, DEFAULT_PROFILE, CommandError
 from kube32_sim.storage.gc_pause import pause_gc
@@ -53,7 +53,6 @@ class SnapshotContents:
 
     Attributes:
         metadata: The metadata of the header.
-        losses: A message for each file that has fewer objects than were saved in it.
         left_out: Messages that name what could not be read when the files were saved.
     """
 
@@ -62,7 +61,6 @@ class SnapshotContents:
     header: JsonObject = field(default_factory=dict)
     metadata: JsonObject = field(default_factory=dict)
     warnings: list[str] = field(default_factory=list)
-    losses: list[str] = field(default_factory=list)
     left_out: list[str] = field(default_factory=list)
 
     def parse_manifests(self) -> list[Manifest]:
@@ -109,7 +107,8 @@ def _get_profile(header: JsonObject) -> str:
 def read_snapshot(files: Sequence[str]) -> SnapshotContents:
     """Read the objects in snapshot files, where `-` means stdin.
 
-    Raises CommandError if a file cannot be read or parsed. The message lists up to `MAX_ERRORS` problems.
+    Raises CommandError if a file cannot be read or parsed, or has lost objects since it was saved. The message lists up
+    to `MAX_ERRORS` problems.
     """
     if list(files).count(STDIO) > 1:
         raise CommandError("standard input can be read only once; specify - at most once")
@@ -142,7 +141,6 @@ class _SnapshotParser:
         self._headers: list[JsonObject] = []
         self._metadata: JsonObject = {}
         self._warnings: list[str] = []
-        self._losses: list[str] = []
         self._left_out: list[str] = []
 
     def add_file(self, file: str) -> None:
@@ -154,24 +152,22 @@ class _SnapshotParser:
             return
         earlier_headers = len(self._headers)
         earlier_objects = self._count_objects()
+        earlier_problems = len(self.problems)
         lines = _split_json_lines(data)
         if lines is not None:
-            self._parse_lines(_drop_unfinished_line(lines), display_name)
+            is_unfinished = _has_unfinished_line(lines)
+            self._parse_lines(lines[:-1] if is_unfinished else lines, display_name)
         else:
-            self._parse_documents(_drop_unfinished_document(data), display_name)
-        if headers := self._headers[earlier_headers:]:
-            self._check_count(display_name, headers, self._count_objects() - earlier_objects)
+            is_unfinished = _has_unfinished_document(data)
+            self._parse_documents(data.rpartition(b"\n---")[0] if is_unfinished else data, display_name)
+        headers = self._headers[earlier_headers:]
+        found = self._count_objects() - earlier_objects
+        is_valid = len(self.problems) == earlier_problems  # An invalid object is not counted, but is not lost either.
+        if headers and is_valid and (loss := _describe_loss(headers, found, is_unfinished=is_unfinished)):
+            self.problems.append(f"{display_name}: the snapshot is incomplete: {loss}")
 
     def _count_objects(self) -> int:
         return len(self._crds) + len(self._objects)
-
-    def _check_count(self, display_name: str, headers: Sequence[JsonObject], found: int) -> None:
-        """Record a loss if a file has fewer objects than its headers state."""
-        saved = sum(spec["objects"] for spec in headers if isinstance(spec.get("objects"), int))
-        if found < saved:
-            self._losses.append(f"{display_name}: the snapshot is incomplete: it has {found} of {saved} saved objects")
-        elif not found:  # Every cluster has objects, so the file may have been cut off before its count.
-            self._losses.append(f"{display_name}: the snapshot is incomplete: it has no objects")
 
     def build_contents(self, file_count: int) -> SnapshotContents:
         entries = self._crds + self._objects
@@ -203,7 +199,6 @@ class _SnapshotParser:
             header,
             metadata=self._metadata,
             warnings=self._warnings,
-            losses=self._losses,
             left_out=self._left_out,
         )
 
@@ -274,29 +269,40 @@ class _SnapshotParser:
         (self._crds if kind == CRD_KIND else self._objects).append((line, source))
 
 
-def _drop_unfinished_line(lines: list[bytes]) -> list[bytes]:
-    """Return the lines of a file without the last one, if it is a snapshot that was cut off inside that line."""
-    count = _COUNT_PATTERN.match(lines[0])
-    if count is not None and 1 < len(lines) <= int(count[1]) + 1:
-        try:
-            orjson.loads(lines[-1])
-        except orjson.JSONDecodeError:
-            return lines[:-1]
-    return lines
+def _describe_loss(headers: Sequence[JsonObject], found: int, *, is_unfinished: bool) -> str | None:
+    """Return what a snapshot with `found` whole objects has lost, and how to use the rest."""
+    saved = sum(spec["objects"] for spec in headers if isinstance(spec.get("objects"), int))
+    if found < saved:
+        return (
+            f"it has {found} of {saved} saved objects; to use the rest, or a file that you filtered on purpose, delete "
+            "only the field `objects` from its header" + (", and the unfinished last object" if is_unfinished else "")
+        )
+    if is_unfinished:
+        return "its last object is unfinished; to use the rest, delete that object"
+    # Every cluster has objects, so the file may have been cut off before its count.
+    return None if found else "it has no objects"
 
 
-def _drop_unfinished_document(data: bytes) -> bytes:
-    """Return YAML without its last document, if it is a snapshot that was cut off inside that document.
+def _has_unfinished_line(lines: Sequence[bytes]) -> bool:
+    """Return whether the lines are a snapshot that was cut off inside the last one."""
+    try:
+        orjson.loads(lines[-1])
+    except orjson.JSONDecodeError:
+        return is_snapshot(lines[0]) and bool(lines[-1].strip())
+    return False
+
+
+def _has_unfinished_document(data: bytes) -> bool:
+    """Return whether YAML is a snapshot that was cut off inside its last document.
 
     The beginning of an object is often valid YAML, and could be loaded with some of its fields missing.
     """
-    count = _COUNT_PATTERN.match(data)
-    if count is None:
-        return data
     starts = data.count(b"\n---")
     # A file whose end markers an editor has removed can only be checked by its count.
-    was_cut_off = 0 < starts == data.count(b"\n" + YAML_DOCUMENT_END) <= int(count[1])
-    return data.rpartition(b"\n---")[0] if was_cut_off else data
+    lacks_last_marker = 0 < starts == data.count(b"\n" + YAML_DOCUMENT_END)
+    count = _COUNT_PATTERN.match(data)
+    was_appended = count is not None and starts > int(count[1])
+    return is_snapshot(data) and lacks_last_marker and not was_appended
 
 
 def _split_json_lines(data: bytes) -> list[bytes] | None:

@@ -292,9 +292,9 @@ def read_file(path: str) -> ClusterState:
         raise PreviewError(f"{path}: the file contains no Node objects")
     for message in contents.warnings:
         collector.warnings.add(Kind.INVALID_FIELD, path, problem=message.removeprefix(f"{path}, "))
-    for message in (*contents.losses, *contents.left_out):
+    for message in contents.left_out:
         collector.warnings.add(Kind.SNAPSHOT_INCOMPLETE, message)
-    is_complete = bool(contents.header.get("complete")) and not contents.losses
+    is_complete = bool(contents.header.get("complete"))
     # A Node with a UID shows that the file was exported from a cluster, so warn about the kinds that the export may
     # have left out. A handwritten file is taken to describe the whole cluster.
     if not is_complete and "uid" in nodes[0]["metadata"]:

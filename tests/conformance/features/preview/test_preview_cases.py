@@ -55,11 +55,14 @@ def test_snapshot_includes_the_overhead_of_a_runtime_class(cluster, preview, tmp
     assert "was not found" not in result.stderr
 
 
-def test_snapshot_that_lost_objects_is_named(cluster, preview, tmp_path, run_cli):
+def test_snapshot_that_lost_objects_is_refused(cluster, preview, tmp_path, run_cli):
     file = tmp_path / "cluster.jsonl"
     assert run_cli("snapshot", "save", file, "--server", cluster.url).exit_code == 0
     file.write_bytes(b"".join(file.read_bytes().splitlines(keepends=True)[:-1]))
-    assert "the snapshot is incomplete" in preview(json.dumps(pod_manifest()), "--nodes", file).stderr
+    result = preview(json.dumps(pod_manifest()), "--nodes", file)
+    assert result.exit_code == 1
+    assert "the snapshot is incomplete" in result.stderr
+    assert not result.stdout
 
 
 def test_runtime_class_that_the_export_lacks_is_named(cluster, preview, tmp_path):

@@ -115,17 +115,17 @@ async def test_load_that_skips_every_object_does_not_move_the_clock(cluster: Eng
     assert cluster.clock.now_rfc3339() == "2026-01-01T00:00:00Z"
 
 
-async def test_snapshot_that_lost_an_owner_loads_with_a_warning_unless_strict(cluster: Engine, tmp_path: Path) -> None:
+async def test_snapshot_that_lost_an_owner_loads_only_without_its_count(cluster: Engine, tmp_path: Path) -> None:
     header = {"apiVersion": "sim.kube32.io/v1alpha1", "kind": "Snapshot", "spec": {"objects": 2, "complete": True}}
     child = namespaced_config_map("child", ownerReferences=[owner_reference("lost", UID)])
     file = tmp_path / "state.jsonl"
     file.write_text(f"{json.dumps(header)}\n{json.dumps(child)}\n")
-    with pytest.raises(CommandError, match="it has 1 of 2 saved objects\nnothing was loaded"):
-        await load_files(cluster, str(file), strict=True)
+    with pytest.raises(CommandError, match="it has 1 of 2 saved objects"):
+        await load_files(cluster, str(file))
     assert not has_config_map(cluster, "child")
 
-    result = await load_files(cluster, str(file))
-    assert result.notes[0] == f"{file}: the snapshot is incomplete: it has 1 of 2 saved objects"
+    file.write_text(file.read_text().replace('"objects": 2, ', ""))
+    await load_files(cluster, str(file))
     await cluster.advance("1m")
     assert has_config_map(cluster, "child")
 

@@ -111,7 +111,7 @@ def test_time_is_inferred_for_file_without_header() -> None:
 def test_combined_snapshots_keep_only_the_latest_time_and_a_common_profile(tmp_path: Path) -> None:
     def write(year: str, profile: str, **fields: str) -> str:
         spec = {"time": f"{year}-01-01T00:00:00Z", "profile": profile, "complete": True, **fields}
-        (tmp_path / year).write_bytes(lines({"apiVersion": "sim.kube32.io/v1alpha1", "kind": "Snapshot", "spec": spec}))
+        (tmp_path / year).write_bytes(lines({**HEADER, "spec": spec}, A))
         return str(tmp_path / year)
 
     boards = [write("2026", "kube32"), write("2027", "kube32")]
@@ -134,27 +134,43 @@ def write_snapshot(file: Path, *objects: object) -> bytes:
 
 
 @pytest.mark.parametrize("name", ["state.jsonl", "state.yaml"])
-def test_snapshot_that_is_cut_off_keeps_only_whole_objects(tmp_path: Path, name: str) -> None:
+def test_snapshot_that_is_cut_off_at_any_byte_is_refused(tmp_path: Path, name: str) -> None:
     file = tmp_path / name
     data = write_snapshot(file, A, B)
     assert read_snapshot([str(file)]).is_complete
-    line_ends = {index + 1 for index, byte in enumerate(data[:-1]) if byte == ord("\n")}
-    for end in sorted({*line_ends, len(data) - 10}):
-        if end < data.index(b"Snapshot"):
-            continue  # What is left is not recognizable as a snapshot, and is rejected as an invalid object.
+    # A shorter file is not recognizable as a snapshot, and is rejected later as an invalid object.
+    for end in range(data.index(b"Snapshot") + len(b"Snapshot"), len(data.rstrip())):
         file.write_bytes(data[:end])
-        contents = read_snapshot([str(file)])
-        assert not contents.is_complete
-        assert "the snapshot is incomplete" in contents.losses[0]
-        assert [orjson.loads(line) for line in contents.lines] in ([], [A])
+        with pytest.raises(CommandError):
+            read_snapshot([str(file)])
+
+
+@pytest.mark.parametrize(
+    ("name", "count", "object_start"),
+    [("state.jsonl", b'"objects":2,', b"\n{"), ("state.yaml", b"  objects: 2\n", b"\n---")],
+)
+def test_cut_off_snapshot_is_read_once_all_of_the_advice_is_followed(
+    tmp_path: Path, name: str, count: bytes, object_start: bytes
+) -> None:
+    file = tmp_path / name
+    data = write_snapshot(file, A, B)[:-10]
+    file.write_bytes(data)
+    with pytest.raises(CommandError, match=r"1 of 2 saved objects.*`objects` from its header, and the unfinished last"):
+        read_snapshot([str(file)])
+
+    file.write_bytes(data.replace(count, b""))
+    with pytest.raises(CommandError, match="its last object is unfinished"):
+        read_snapshot([str(file)])
+
+    file.write_bytes(data.replace(count, b"").rpartition(object_start)[0])
+    assert names(file) == ["a"]
 
 
 def test_other_file_does_not_hide_that_a_snapshot_lost_an_object(tmp_path: Path) -> None:
     file = tmp_path / "state.jsonl"
     file.write_bytes(write_snapshot(file, A, B).replace(lines(A), b""))
-    assert read_snapshot([KIND, str(file)]).losses == [
-        f"{file}: the snapshot is incomplete: it has 1 of 2 saved objects"
-    ]
+    with pytest.raises(CommandError, match=r"state.jsonl: the snapshot is incomplete: it has 1 of 2 .* its header$"):
+        read_snapshot([KIND, str(file)])
 
 
 @pytest.mark.parametrize(
@@ -169,7 +185,6 @@ def test_other_file_does_not_hide_that_a_snapshot_lost_an_object(tmp_path: Path)
 def test_edited_snapshot_has_lost_nothing(tmp_path: Path, name: str, edit: Callable[[bytes], bytes]) -> None:
     file = tmp_path / name
     file.write_bytes(edit(write_snapshot(file, A, B)))
-    assert read_snapshot([str(file)]).losses == []
     assert names(file)[:2] == ["a", "b"]
 
 
@@ -177,7 +192,6 @@ def test_older_snapshot_without_a_count_is_not_known_to_be_complete(tmp_path: Pa
     file = tmp_path / "state.jsonl"
     file.write_bytes(lines({**HEADER, "spec": {"complete": True}}, A))
     contents = read_snapshot([str(file)])
-    assert contents.losses == []
     assert not contents.is_complete
 
 
