@@ -94,6 +94,9 @@ class CustomSchema(Protocol):
 class WebhookConverter(Protocol):
     """The conversion webhook of a CRD, for one of its versions. Failures raise ApiError."""
 
+    is_blocked: bool
+    """The webhook is never called, so every conversion to another version fails."""
+
     async def convert(self, obj: JsonObject, source: str = "") -> JsonObject:
         """Convert `obj` to this version and return the result as a new object.
 

@@ -42,6 +42,7 @@ BOARD_DEFINITION = PREFIX + "board-definition"  # fields of a user-defined board
 RUNS_AS = PREFIX + "runs-as"  # the type as which a simulated kubelet runs a Node (see `kubelet.takeover`)
 # On a Node to which a snapshot load gave a simulated kubelet: "stopped" if it also set that fault, or else "running".
 TAKEN_OVER = PREFIX + "taken-over"
+BLOCKED_WEBHOOK = PREFIX + "blocked-webhook"  # on a CRD: see `apis.apiextensions.blocked_webhooks`
 ALLOWED_UNSAFE_SYSCTLS = PREFIX + "allowed-unsafe-sysctls"  # on a Node: the kubelet flag of the same name
 ASSUME_SECRETS = PREFIX + "assume-secrets"  # on a Namespace: its pods do not wait for missing Secrets
 # Like `assume-secrets`, but only for a comma-separated list of installations (see `get_installation_name`).

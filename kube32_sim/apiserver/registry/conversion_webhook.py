@@ -11,8 +11,10 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.floats import convert_whole_floats
 from kube32_sim.apimachinery.validation.meta import validate_annotations, validate_labels
 from kube32_sim.apis.admissionregistration import REVIEW_VERSIONS
+from kube32_sim.apis.apiextensions.blocked_webhooks import is_webhook_blocked
 from kube32_sim.apis.apiextensions.version import CrdState, CustomVersion
 from kube32_sim.apis.conversion import ConversionFailedError
+from kube32_sim.apis.sim.annotations import BLOCKED_WEBHOOK
 from kube32_sim.apiserver.admission.webhook.review import (
     InvalidResponseError,
     WebhookError,
@@ -35,14 +37,13 @@ class _InvalidObjectError(Exception):
 class ConversionWebhook:
     """Converter that calls a CRD's webhook to convert custom resources between API versions.
 
-    It implements `WebhookConverter`. `config` is the CRD's `spec.conversion.webhook`.
+    It implements `WebhookConverter`.
     """
 
-    def __init__(
-        self, registry: Registry, config: JsonObject, custom_type: CrdState, resource_type: ResourceType
-    ) -> None:
+    def __init__(self, registry: Registry, crd: JsonObject, custom_type: CrdState, resource_type: ResourceType) -> None:
         self._registry = registry
-        self._config = config
+        self._config = crd["spec"]["conversion"]["webhook"]
+        self.is_blocked = is_webhook_blocked(crd)
         self._kind = resource_type.kind
         self._versions = custom_type.versions
         self._first_stored = custom_type.first_stored_version
@@ -79,6 +80,11 @@ class ConversionWebhook:
 
     async def _call(self, obj: JsonObject, target: str) -> object:
         """Send one object to the webhook and return the unchecked result."""
+        if self.is_blocked:
+            raise WebhookError(
+                "the webhook is outside this cluster, and is not called because its CRD was loaded from a snapshot; "
+                f"use the version in which the objects were saved, or remove the CRD's annotation {BLOCKED_WEBHOOK}"
+            )
         client = self._registry.webhook_client
         assert client is not None
         version = next((name for name in self._config["conversionReviewVersions"] if name in REVIEW_VERSIONS), "v1")

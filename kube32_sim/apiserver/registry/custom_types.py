@@ -27,6 +27,7 @@ from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.offload import run_on_event_loop
 from kube32_sim.apimachinery.util.tasks import cancel_and_wait
+from kube32_sim.apis.apiextensions.blocked_webhooks import is_webhook_blocked
 from kube32_sim.apis.apiextensions.naming import FINALIZER, UsedNames, build_terminating_status, compute_status
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
@@ -268,7 +269,9 @@ class CRDController:
         from kube32_sim.apis.apiextensions.version import CrdState
 
         served = self._served.setdefault(stored.name, _CRDInfo(CrdState(stored.name)))
-        fingerprint = orjson.dumps([crd["spec"], crd["status"]["acceptedNames"]], option=_SORT_KEYS)
+        fingerprint = orjson.dumps(
+            [crd["spec"], crd["status"]["acceptedNames"], is_webhook_blocked(crd)], option=_SORT_KEYS
+        )
         if fingerprint == served.fingerprint:
             return
         for resource_type in served.resource_types:
@@ -277,10 +280,8 @@ class CRDController:
         if (crd["spec"].get("conversion") or {}).get("strategy") == "Webhook":
             from kube32_sim.apiserver.registry.conversion_webhook import ConversionWebhook
 
-            config = crd["spec"]["conversion"]["webhook"]
             new_types = [
-                replace(item, converter=ConversionWebhook(self._registry, config, served.type, item))
-                for item in new_types
+                replace(item, converter=ConversionWebhook(self._registry, crd, served.type, item)) for item in new_types
             ]
         old_types = served.resource_types
         served.resource_types = [] if self._is_shadowed(new_types[0]) else new_types

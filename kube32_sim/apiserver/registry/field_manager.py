@@ -163,6 +163,9 @@ class TableVersionConverter:
         group, _, name = version.rpartition("/")
         if group != self._resource_type.group:  # As in upstream, a write to an Event drops the other group's managers.
             return None
+        converter = self._resource_type.converter
+        if converter is not None and converter.is_blocked:  # The other version's managers would make every apply fail.
+            return None
         other = self._table.get_by_kind(group, name, self._resource_type.kind)
         return other if other is not None and other.group_resource == self._resource_type.group_resource else None
 

@@ -37,7 +37,7 @@ from kube32_sim.features.snapshot.importer.validation import (
     SkippedObjectError,
     ValidatedObject,
 )
-from kube32_sim.features.snapshot.importer.webhooks import find_external_webhooks
+from kube32_sim.features.snapshot.importer.webhooks import block_external_conversions, find_external_webhooks
 from kube32_sim.options import BASELINE, DEFAULT_LIMITS
 from kube32_sim.options.profiles import ProfileChoice
 from kube32_sim.storage.gc_pause import pause_gc
@@ -65,6 +65,7 @@ class _ImportSession:
     uids: set[str] = field(default_factory=set)
     skipped: Counter[tuple[str, str]] = field(default_factory=Counter)
     lacks_webhooks: bool = False
+    conversion_notes: list[str] = field(default_factory=list)
     cancel_timer: Callable[[], object] = lambda: None
 
     def add_part(self, data: bytes) -> list[FieldError]:
@@ -112,6 +113,7 @@ class _ImportSession:
         self.skipped.update((obj.display_name, reasons[obj.line]) for obj in self.objects if obj.line in reasons)
         self.objects = [obj for obj in self.objects if obj.line not in reasons]
         self.lacks_webhooks = bool(reasons)
+        self.conversion_notes = block_external_conversions(self.objects, self.validator.cluster)
 
     def build_notes(self) -> list[str]:
         notes = [
@@ -125,7 +127,7 @@ class _ImportSession:
         ]
         if len(unknown) > MAX_REPORTED:
             notes.append(f"{len(unknown) - MAX_REPORTED} other unknown fields were dropped")
-        return notes + self.validator.malformed_annotations
+        return notes + self.conversion_notes + self.validator.malformed_annotations
 
 
 class SnapshotResource:
@@ -193,7 +195,7 @@ class SnapshotResource:
         if session.failed:
             raise errors.conflict(GROUP, PLURAL, name, "an earlier part was invalid; nothing was loaded")
         session.leave_out_external_webhooks()
-        unsupported = any(reason != COMPUTED_REASON for _, reason in session.skipped)
+        unsupported = session.conversion_notes or any(reason != COMPUTED_REASON for _, reason in session.skipped)
         validator = session.validator
         if spec.get("strict") and (unsupported or validator.unknown_fields or validator.malformed_annotations):
             raise _build_invalid_error(

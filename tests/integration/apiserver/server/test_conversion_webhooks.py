@@ -7,6 +7,7 @@ import pytest
 import pytest_asyncio
 from aiohttp import web
 
+from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import Resource
 from kube32_sim.cluster.engine import Engine
@@ -233,3 +234,61 @@ async def test_snapshot_preserves_objects_saved_in_another_version(bare, hook) -
     async with bare_cluster() as other:
         await load_objects(other, [obj for obj in objects if obj["metadata"]["name"] in (NAME, "a")], header)
         assert (await other.client.get(V1, "", "a"))["spec"] == {"size": 1}
+
+
+async def list_saved(cluster: Engine) -> list[JsonObject]:
+    """Return the CRD and its Gadget `a` as a snapshot has them."""
+    return [obj for obj in (await save_all(cluster))[1:] if obj["metadata"]["name"] in (NAME, "a")]
+
+
+@pytest.mark.parametrize(("saved", "other"), [(V1, V2), (V2, V1)])
+async def test_loaded_crd_serves_only_the_saved_version_and_never_calls_its_webhook(bare, hook, saved, other) -> None:
+    await bare.client.patch(V2, "", "a", {"spec": {"count": 2}})  # This adds a field manager in the other version.
+    definition, _ = await list_saved(bare)
+    exported = gadget("a", 2, saved.version) | await bare.client.get(saved, "", "a")
+    calls = []
+    hook.handlers["convert"] = lambda request: calls.append(request) or convert(request)
+    async with bare_cluster() as copy, connected(copy.port) as wire:
+        result = await load_objects(copy, [definition, exported])
+        assert "its conversion webhook has a url, and will not be called" in result.notes[0]
+
+        path = f"/apis/example.com/{saved.version}/gadgets/a?fieldManager=test&force=true"
+        applied = await wire("PATCH", path, gadget("a", 3, saved.version), Content_Type=APPLY)
+        assert applied.json()["spec"] == {FIELDS[saved.version]: 3}
+        await copy.client.create(saved, "", gadget("b", 4, saved.version))
+        assert len((await copy.client.list(saved)).items) == 2
+
+        with pytest.raises(ApiError, match="is not called because its CRD was loaded from a snapshot"):
+            await copy.client.get(other, "", "a")
+        with pytest.raises(ApiError, match="is not called"):
+            await copy.client.create(other, "", gadget("c", 5, other.version))
+        assert len(await list_saved(copy)) == 2
+    assert calls == []
+
+
+async def test_loaded_webhook_stays_blocked_after_a_restart_and_a_second_load(bare, hook, tmp_path) -> None:
+    objects = await list_saved(bare)
+    for _ in range(2):
+        async with bare_cluster(store=f"sqlite:{tmp_path}/copy") as copy:
+            await load_objects(copy, objects, on_conflict="Skip")
+    async with bare_cluster(store=f"sqlite:{tmp_path}/copy") as copy:
+        with pytest.raises(ApiError, match="is not called"):
+            await copy.client.get(V2, "", "a")
+
+
+@pytest.mark.parametrize("remedy", ["remove the annotation", "change the address"])
+async def test_loaded_webhook_can_be_called_on_purpose(bare, hook, remedy) -> None:
+    hook.handlers["mine"] = convert
+    patches = {
+        "remove the annotation": {"metadata": {"annotations": {"sim.kube32.io/blocked-webhook": None}}},
+        "change the address": crd(hook.client("mine")),
+    }
+    async with bare_cluster() as copy:
+        await load_objects(copy, await list_saved(bare))
+        await copy.client.patch(CRDS, "", NAME, patches[remedy])
+        assert (await copy.client.get(V2, "", "a"))["spec"] == {"count": 1}
+
+
+async def test_load_does_not_block_a_webhook_that_the_cluster_already_calls(bare, hook) -> None:
+    await load_objects(bare, await list_saved(bare), on_conflict="Replace")
+    assert (await bare.client.get(V2, "", "a"))["spec"] == {"count": 1}

@@ -17,6 +17,20 @@ from tests.support.webhook import MUTATING, VALIDATING
 URL = {"url": "https://127.0.0.1:1/token"}
 
 
+def converted_crd(client_config):
+    version = {"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": {"type": "object"}}}
+    conversion = {"strategy": "Webhook", "webhook": {"conversionReviewVersions": ["v1"], "clientConfig": client_config}}
+    names = {"plural": "gadgets", "kind": "Gadget"}
+    spec = {"group": "example.com", "scope": "Cluster", "names": names, "versions": [version], "conversion": conversion}
+    metadata = {"name": "gadgets.example.com"}
+    return {
+        "apiVersion": "apiextensions.k8s.io/v1",
+        "kind": "CustomResourceDefinition",
+        "metadata": metadata,
+        "spec": spec,
+    }
+
+
 @pytest.mark.parametrize(("kind", "resource"), [("Mutating", MUTATING), ("Validating", VALIDATING)])
 async def test_only_webhook_configurations_with_a_url_are_left_out(cluster, kind, resource):
     internal = webhook("internal", kind=kind)
@@ -46,6 +60,29 @@ async def test_webhook_is_left_out_if_its_service_leads_out_of_the_cluster(spec,
         result = await load_objects(cluster, [webhook("guard"), service, endpoints])
         assert bool((await cluster.client.list(VALIDATING)).items) == is_loaded
     assert any("would receive this cluster's requests" in note for note in result.notes) != is_loaded
+
+
+@pytest.mark.parametrize(
+    ("spec", "is_blocked"),
+    [
+        ({"type": "ExternalName", "externalName": "localhost"}, True),
+        ({"ports": [{"port": 443}]}, True),
+        ({"ports": [{"port": 443}], "selector": {"app": "guard"}}, False),
+    ],
+)
+async def test_conversion_webhook_is_blocked_if_its_service_leads_out_of_the_cluster(spec, is_blocked):
+    service = objects.manifest("Service", "guard", spec=spec)
+    subset = {"addresses": [{"ip": "127.0.0.1"}], "ports": [{"port": 1}]}
+    endpoints = objects.manifest("Endpoints", "guard", subsets=[subset])
+    definition = converted_crd({"service": {"namespace": "default", "name": "guard"}})
+    async with Engine(profile="kubernetes", nodes=0, clock="virtual") as cluster:
+        result = await load_objects(cluster, [definition, service, endpoints])
+    assert any("will not be called" in note for note in result.notes) == is_blocked
+
+
+async def test_strict_load_refuses_to_block_a_conversion_webhook(cluster):
+    with pytest.raises(CommandError, match="its conversion webhook has a url"):
+        await load_objects(cluster, [converted_crd(URL)], strict=True)
 
 
 async def test_strict_load_refuses_to_leave_out_a_webhook(cluster):
