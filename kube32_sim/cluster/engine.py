@@ -199,7 +199,8 @@ class Engine:
         self._stop_stack += [self.runtime, self.registry.dynamic_admission, crd_controller.recovery]
         # Register the stored CRDs first, so that no request for a custom resource gets a 404 after a restart.
         await crd_controller.start()
-        server = self.server = ApiServer(self.handler, self.clock, self.options.limits)
+        is_private = not (self.options.requires_authentication or self.options.allow_anonymous)
+        server = self.server = ApiServer(self.handler, self.clock, self.options.limits, is_private=is_private)
         self._stop_stack.append(server)  # A failed start also needs cleaning up.
         context = self._credentials.context
         await server.start(self.options.host, self.options.port, context, allows_plain_http=not self.options.tls)

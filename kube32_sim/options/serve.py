@@ -382,7 +382,8 @@ class ServeOptions(OptionSet):
     ).field()
     allow_anonymous: bool = Option(
         Boolean(),
-        help="Allow a non-loopback --host without authentication. Anyone who can connect is then an administrator.",
+        help="Without authentication, make anyone who can connect an administrator: other users of this "
+        "machine, and with a non-loopback --host, other machines.",
         default=False,
         section=Section.ACCESS,
     ).field()

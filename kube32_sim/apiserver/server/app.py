@@ -17,6 +17,7 @@ from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.clock.timestamps import format_http_date
 from kube32_sim.apimachinery.mock_defenses.sockets import bind_sockets
 from kube32_sim.apimachinery.util.tasks import yield_to_loop
+from kube32_sim.apiserver.authentication.local_users import LocalUsers
 from kube32_sim.apiserver.endpoints.request_context import BODY_LIMIT_MARGIN, BufferedRequest
 from kube32_sim.apiserver.filters.security_headers import add_security_headers
 from kube32_sim.apiserver.filters.sent_warnings import log_sent_warnings
@@ -77,13 +78,13 @@ def build_request_factory(handler: ApiHandler, clock: Clock, max_body_bytes: int
 class _LimitEnforcingServer(web.Server):
     """An aiohttp server whose connections enforce the configured limits."""
 
-    def __init__(self, handler: ApiHandler, clock: Clock, limits: Limits) -> None:
+    def __init__(self, handler: ApiHandler, clock: Clock, limits: Limits, local_users: LocalUsers | None) -> None:
         super().__init__(
             handler,
             request_factory=build_request_factory(handler, clock, limits.max_request_body_bytes),
             handler_cancellation=True,
         )
-        self._tracker = ConnectionTracker(limits, handler.rejections, plain_errors=handler.plain_errors)
+        self._tracker = ConnectionTracker(limits, handler.rejections, local_users, plain_errors=handler.plain_errors)
         url = limits.max_url_bytes
         headers = limits.max_header_bytes
         self._settings: dict[str, Any] = {
@@ -105,9 +106,13 @@ class _LimitEnforcingServer(web.Server):
 
 
 class ApiServer:
-    """The HTTP or HTTPS listener of the API server."""
+    """The HTTP or HTTPS listener of the API server. Call `stop` even if it has not started.
 
-    def __init__(self, handler: ApiHandler, clock: Clock, limits: Limits = DEFAULT_LIMITS) -> None:
+    With `is_private`, other users of this machine get only the public paths.
+    """
+
+    def __init__(self, handler: ApiHandler, clock: Clock, limits: Limits = DEFAULT_LIMITS, *, is_private: bool) -> None:
+        self._local_users = LocalUsers() if is_private else None
         self._handler = handler
         self._clock = clock
         self._limits = limits
@@ -123,7 +128,7 @@ class ApiServer:
 
         With a `context`, the port serves TLS, and plain HTTP only if that is allowed.
         """
-        server = self._server = _LimitEnforcingServer(self._handler, self._clock, self._limits)
+        server = self._server = _LimitEnforcingServer(self._handler, self._clock, self._limits, self._local_users)
         sockets = bind_sockets(host, port)
         configure_keepalive(sockets)
         self.port = int(sockets[0].getsockname()[1])
@@ -148,3 +153,5 @@ class ApiServer:
             await yield_to_loop()  # Let the requests that have arrived begin, so that they do not look idle.
             self._server.pre_shutdown()
             await self._server.shutdown(SHUTDOWN_SECONDS)
+        if self._local_users is not None:
+            self._local_users.close()

@@ -16,6 +16,7 @@ from aiohttp.http_exceptions import BadHttpMessage, InvalidHeader, LineTooLong
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apiserver.authentication.local_users import LocalUsers
 from kube32_sim.apiserver.endpoints.responses import BLANK_DATE, build_error_response
 from kube32_sim.apiserver.filters.rejections import RejectionCounter
 from kube32_sim.apiserver.server.acceptor import TLS_HANDSHAKE
@@ -33,9 +34,15 @@ _TLS_REMEDY = (
 
 
 class ConnectionTracker:
-    """Tracker that counts a server's connections and enforces their header timeout."""
+    """Tracker that counts a server's connections and enforces their header timeout.
 
-    def __init__(self, limits: Limits, rejections: RejectionCounter, *, plain_errors: bool) -> None:
+    With `local_users`, each connection finds out whether it comes from another user of this machine.
+    """
+
+    def __init__(
+        self, limits: Limits, rejections: RejectionCounter, local_users: LocalUsers | None, *, plain_errors: bool
+    ) -> None:
+        self.local_users = local_users
         self.plain_errors = plain_errors
         self.limits = limits
         self.rejections = rejections
@@ -79,11 +86,13 @@ class Connection(web.RequestHandler):
         "_max_header_bytes",
         "_received_tls_handshake",
         "has_ended",
+        "is_from_other_user",
     )
 
     def __init__(self, manager: web.Server, connections: ConnectionTracker, **settings: Any) -> None:
         super().__init__(manager, **settings)
         self.has_ended = False
+        self.is_from_other_user = False
         self._connections = connections
         self._max_header_bytes = connections.limits.max_header_bytes
         self._header_bytes = 0
@@ -95,6 +104,9 @@ class Connection(web.RequestHandler):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         super().connection_made(transport)
         connections = self._connections
+        if connections.local_users is not None:
+            client, server = transport.get_extra_info("peername"), transport.get_extra_info("sockname")
+            self.is_from_other_user = connections.local_users.is_other_user(client, server)
         connections.count += 1
         connections.expect_headers(self)
         if connections.count > connections.limits.max_connections:

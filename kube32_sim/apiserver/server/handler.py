@@ -7,6 +7,7 @@ import traceback
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from math import inf
+from typing import cast
 
 from aiohttp import hdrs, web
 
@@ -22,6 +23,7 @@ from kube32_sim.apimachinery.util.metrics import stopwatch
 from kube32_sim.apimachinery.warning_log import WarningLog
 from kube32_sim.apiserver.authentication import impersonation
 from kube32_sim.apiserver.authentication.authenticator import Authenticator
+from kube32_sim.apiserver.authentication.local_users import OTHER_USER_DENIAL
 from kube32_sim.apiserver.authorization import (
     POD_CONNECT_SUBRESOURCES,
     authorize,
@@ -47,7 +49,7 @@ from kube32_sim.apiserver.filters.inflight import InflightLimiter
 from kube32_sim.apiserver.filters.rejections import RejectionCounter
 from kube32_sim.apiserver.metrics.requests import RequestMetrics
 from kube32_sim.apiserver.registry.registry import Registry
-from kube32_sim.apiserver.server.connections import MAX_HEADERS, build_too_many_headers_error
+from kube32_sim.apiserver.server.connections import MAX_HEADERS, Connection, build_too_many_headers_error
 from kube32_sim.apiserver.server.consistency import ConsistencyGuard
 from kube32_sim.apiserver.server.extensions import (
     Middleware,
@@ -222,12 +224,17 @@ class ApiHandler:
         if info.kind == "other" and is_ui_path(path):
             self.authenticator.check_origin(request)
             return serve_file(request, path)
+        is_public = info.kind in ("health", "version")
+        if cast("Connection", request.protocol).is_from_other_user and not is_public:
+            raise _build_denial_error(OTHER_USER_DENIAL, info, attributes)
         user = self.authenticator.authenticate(request)
-        self._check_denials(user, info, attributes)
+        for find_denial in self.denials:
+            if denial := find_denial(user):
+                raise _build_denial_error(denial, info, attributes)
         if self._filter is not None:
             self._filter.check(request, info, user)
         denial = self.anonymous_denial
-        if denial and user.is_anonymous and info.kind not in ("health", "version"):
+        if denial and user.is_anonymous and not is_public:
             raise errors.forbidden(attributes.group, attributes.resource, attributes.name, denial)
         authorizer = self._registry.authorizer
         if impersonation.is_impersonation_requested(request.headers):
@@ -272,10 +279,9 @@ class ApiHandler:
             response.headers.extend([("Warning", value) for value in later])
         return response
 
-    def _check_denials(self, user: User, info: RequestInfo, attributes: AuthorizationAttributes) -> None:
-        for find_denial in self.denials:
-            if denial := find_denial(user):
-                error = errors.forbidden(attributes.group, attributes.resource, attributes.name, denial)
-                if info.kind != "resource":  # kubectl hides the message of a failed discovery, but prints warnings.
-                    error.headers = (build_warning_header(denial),)
-                raise error
+
+def _build_denial_error(denial: str, info: RequestInfo, attributes: AuthorizationAttributes) -> ApiError:
+    error = errors.forbidden(attributes.group, attributes.resource, attributes.name, denial)
+    if info.kind != "resource":  # kubectl hides the message of a failed discovery, but prints warnings.
+        error.headers = (build_warning_header(denial),)
+    return error

@@ -1,0 +1,135 @@
+"""Test that a server without credentials serves only its own user and root.
+
+Only root can create another user's socket. So most tests make the server trust nobody, which makes this process the
+other user.
+"""
+
+import os
+import socket
+import struct
+import sys
+from collections.abc import Iterator
+from contextlib import closing
+
+import pytest
+
+from kube32_sim import Cluster
+from kube32_sim.apiserver.authentication import local_users
+from kube32_sim.apiserver.authentication.local_users import LocalUsers
+from kube32_sim.client import CONFIG_MAPS
+from kube32_sim.client.http import HttpClient
+from kube32_sim.cluster.engine import Engine
+from tests.support.objects import namespaced_config_map
+from tests.support.wire import request_once
+
+pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="only Linux names the owner of a connection")
+
+SECRETS = "/api/v1/secrets"
+CONFIG_MAPS_PATH = "/api/v1/namespaces/default/configmaps"
+UNUSED_UID = 54321
+
+
+@pytest.fixture
+def trust_nobody(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(local_users, "list_trusted_users", tuple)
+
+
+@pytest.fixture
+def users(trust_nobody: None) -> Iterator[LocalUsers]:
+    with closing(LocalUsers()) as users:
+        yield users
+
+
+@pytest.fixture
+def listener() -> Iterator[socket.socket]:
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        yield listener
+
+
+def get_status(client: socket.socket, address: tuple[str, int]) -> int:
+    """Connect a socket, and return the status of a request for the Secrets."""
+    client.connect(address)
+    client.sendall(f"GET {SECRETS} HTTP/1.0\r\nHost: localhost\r\n\r\n".encode())
+    with client.makefile("rb") as response:
+        return int(response.readline().split()[1])
+
+
+@pytest.mark.parametrize("options", [{}, {"strict": True}, {"profile": "kubernetes"}], ids=str)
+async def test_other_user_gets_only_the_public_paths(trust_nobody, options) -> None:
+    async with Engine(nodes=0, clock="virtual", **options) as cluster:
+        for path in ("/healthz", "/livez", "/readyz", "/version"):
+            assert (await request_once(cluster.port, "GET", path)).status == 200
+        for path in (SECRETS, f"{SECRETS}?watch=true", "/metrics", "/api", "/apis/sim.kube32.io/v1alpha1/clocks"):
+            assert (await request_once(cluster.port, "GET", path, Authorization="Bearer any")).status == 403
+
+        refused = await request_once(cluster.port, "POST", CONFIG_MAPS_PATH, namespaced_config_map("a"))
+        assert refused.status == 403
+        assert "--allow-anonymous" in refused.json()["message"]
+        assert "kube32_allow_anonymous = true" in refused.json()["message"]
+        assert not (await cluster.client.list(CONFIG_MAPS, "default", field_selector="metadata.name=a")).items
+
+
+async def test_refused_discovery_has_a_warning_that_kubectl_prints(trust_nobody) -> None:
+    async with Engine(nodes=0, clock="virtual") as cluster:
+        assert "--allow-anonymous" in (await request_once(cluster.port, "GET", "/api")).header("warning")
+
+
+@pytest.mark.parametrize("option", ["allow_anonymous", "tls_self_signed"])
+async def test_option_or_credentials_admit_another_user(trust_nobody, option) -> None:
+    async with Engine(nodes=0, clock="virtual", **{option: True}) as cluster, HttpClient(cluster.access) as client:
+        assert (await client.request("GET", SECRETS))["kind"] == "SecretList"
+
+
+@pytest.mark.parametrize(
+    ("host", "family", "target"),
+    [
+        ("127.0.0.1", socket.AF_INET, "127.0.0.1"),
+        ("127.0.0.2", socket.AF_INET, "127.0.0.2"),
+        ("::1", socket.AF_INET6, "::1"),
+        ("127.0.0.1", socket.AF_INET6, "::ffff:127.0.0.1"),  # Java connects like this.
+    ],
+)
+def test_owner_is_found_for_each_kind_of_address(monkeypatch, host, family, target) -> None:
+    try:
+        socket.create_server(("::1" if family == socket.AF_INET6 else host, 0), family=family).close()
+    except OSError:
+        pytest.skip("this machine has no IPv6")
+    with Cluster(nodes=0, host=host) as cluster, socket.socket(family) as client:
+        assert get_status(client, (target, cluster.port)) == 200
+    monkeypatch.setattr(local_users, "list_trusted_users", tuple)
+    with Cluster(nodes=0, host=host) as cluster, socket.socket(family) as client:
+        assert get_status(client, (target, cluster.port)) == 403
+
+
+@pytest.mark.skipif(sys.platform == "linux" and os.geteuid() != 0, reason="only root can give a socket away")
+def test_socket_of_another_uid_is_refused() -> None:
+    with Cluster(nodes=0) as cluster, socket.socket() as client:
+        os.fchown(client.fileno(), UNUSED_UID, -1)
+        assert get_status(client, ("127.0.0.1", cluster.port)) == 403
+
+
+def test_root_is_trusted_by_another_users_server(monkeypatch) -> None:
+    monkeypatch.setattr(local_users.unmocked_os, "geteuid", lambda: UNUSED_UID)
+    assert local_users.list_trusted_users() == (UNUSED_UID, 0)
+
+
+def test_client_that_can_still_read_has_an_owner(users, listener) -> None:
+    with socket.socket() as client:
+        client.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, b"lo")
+        client.connect(listener.getsockname())
+        client.shutdown(socket.SHUT_WR)
+        assert users.is_other_user(client.getsockname(), listener.getsockname())
+
+
+@pytest.mark.parametrize("is_reset", [False, True])
+def test_closed_connection_is_not_another_users(users, listener, is_reset) -> None:
+    with socket.create_connection(listener.getsockname()) as client:
+        address = client.getsockname()
+        client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", is_reset, 0))
+    assert not users.is_other_user(address, listener.getsockname())
+
+
+def test_system_that_cannot_tell_admits_everyone(trust_nobody, listener, monkeypatch) -> None:
+    monkeypatch.setattr(local_users, "_NETLINK_SOCK_DIAG", 999)
+    with closing(LocalUsers()) as users, socket.create_connection(listener.getsockname()) as client:
+        assert not users.is_other_user(client.getsockname(), listener.getsockname())
