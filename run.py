@@ -1,11 +1,14 @@
 #!/usr/bin/env python3
-"""Run kube32-sim or its tests from a clone. Requires only Python 3.11 or newer, with pip or uv.
+"""Run kube32-sim or its tests from a clone. Requires only Python, with pip or uv.
 
     python3 run.py COMMAND [OPTION]...        Run a kube32-sim command (listed below)
     python3 run.py kubectl [ARGUMENT]...      Run kubectl on the cluster of `serve`; download it if there is none
     python3 run.py test [OPTION]...           Run the quick test suite; options are passed to pytest
     python3 run.py test PATH... [OPTION]...   Run the tests in these files or directories, except the slow ones
     python3 run.py test --all [OPTION]...     Run every test; the slow ones need Chromium and chromedriver
+
+This script switches to the Python in .python-version, if that is on PATH or was installed by pyenv or uv. Otherwise it
+goes on only with a newer one. To select another version, set a variable such as KUBE32_SIM_PYTHON=3.15.
 
 The first run installs the versions locked in requirements/ into .run-venv, with uv or else with pip. Both follow pip's
 settings. The tests also install kubectl and other programs into .tools. Your own .venv is left alone. Outside the
@@ -44,13 +47,13 @@ PARALLEL = ("-n", str(min(4, (os.cpu_count() or 1) + 1)), "--dist=worksteal")
 PROGRAM = "KUBE32_SIM_PROGRAM"
 """Environment variable that sets the program name in usage messages and hints."""
 KUBECONFIG = "~/.kube/kube32-sim"
-PYTHONS = ("python3.14", "python3.13", "python3.12", "python3.11", "python3.15")
-"""The supported versions. The last one lacks the wheels of some dependencies."""
+PYTHON_OVERRIDE = "KUBE32_SIM_PYTHON"
+"""Environment variable that replaces the version in .python-version."""
+_PRINT_VERSION = "import sys; print('%d.%d' % sys.version_info[:2] + getattr(sys, 'abiflags', ''), sys.executable)"
 
 
 def main(arguments: list[str]) -> None:
-    if sys.version_info < (3, 11):  # Users may start this script with any Python
-        run_with_newer_python()
+    switch_python()
     # Container images often set this. It would make each of the tests' many subprocesses recompile every module.
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
     if arguments[:1] == ["test"]:
@@ -91,7 +94,7 @@ def run_kubectl(arguments: list[str]) -> NoReturn:
 
 def download_kubectl() -> str:
     """Install kubectl into .tools unless it is there, and return its path. Otherwise, exit and say how to get it."""
-    from tools.conda_forge import KUBECTL, LIBRARIES  # Needs Python 3.11, but no installed packages.
+    from tools.conda_forge import KUBECTL, LIBRARIES  # Needs the new Python, but no installed packages.
 
     if not KUBECTL.stamp.exists():
         installer = create_installer()  # Without pip and uv, its error is the whole answer, so it precedes the `try`.
@@ -130,7 +133,7 @@ def run_tests(options: list[str]) -> NoReturn:
 
 
 def print_help() -> None:
-    from kube32_sim.cli.arguments import build_parser  # Needs Python 3.11, but no installed packages.
+    from kube32_sim.cli.arguments import build_parser  # Needs the new Python, but no installed packages.
 
     try:
         print(__doc__, build_parser().format_help(), sep="\n", end="", flush=True)
@@ -138,11 +141,68 @@ def print_help() -> None:
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 
 
-def run_with_newer_python() -> NoReturn:
-    newer = find_program(*PYTHONS)
-    if newer:
-        execute([newer, *sys.argv])
-    sys.exit(f"run.py: Python 3.11 or newer is required; this is {sys.version.split()[0]} ({sys.executable})")
+def switch_python() -> None:
+    """Start again with the wanted Python if it is installed. Otherwise, return only if this one is new enough."""
+    oldest, wanted = read_python_version(), get_wanted_version()
+    if not re.fullmatch(r"3\.\d+t?", wanted):
+        sys.exit(f"run.py: {PYTHON_OVERRIDE} must be a version such as {oldest}, not {wanted!r}")
+    if not is_wanted_python():
+        python = find_python(wanted)
+        if python:
+            execute([python, *sys.argv])
+        if os.environ.get(PYTHON_OVERRIDE):
+            sys.exit(f"run.py: {PYTHON_OVERRIDE} selects Python {wanted}, which is not installed")
+    if sys.version_info < tuple(map(int, oldest.split("."))):
+        sys.exit(
+            f"run.py: Python {oldest} or newer is required, but this is {platform.python_version()} "
+            f"({sys.executable}); {describe_python_remedy()}"
+        )
+
+
+def read_python_version() -> str:
+    return Path(CLONE, ".python-version").read_text(encoding="ascii").strip()
+
+
+def get_wanted_version() -> str:
+    return os.environ.get(PYTHON_OVERRIDE) or read_python_version()
+
+
+def is_wanted_python() -> bool:
+    """Return whether this is the wanted Python. A free-threaded build, such as 3.14t, counts as another version."""
+    return "{}.{}{}".format(*sys.version_info[:2], getattr(sys, "abiflags", "")) == get_wanted_version()
+
+
+def describe_python_remedy() -> str:
+    version = read_python_version()
+    return f"install Python {version}, for example with `uv python install {version}` or `pyenv install {version}`"
+
+
+def find_python(version: str) -> str | None:
+    """Return the path of an installed Python of a version such as "3.14"."""
+    for candidate in filter(None, iter_python_candidates(version)):
+        # A version manager's shim fails unless its version is selected, so only an answer proves that one is there.
+        found, _, executable = read_output([candidate, "-I", "-c", _PRINT_VERSION]).partition(" ")
+        if found == version:
+            return executable
+    return None
+
+
+def iter_python_candidates(version: str) -> Iterator[str | None]:
+    """Yield the paths at which PATH, pyenv and uv may have a version. None of them downloads it."""
+    for directory in os.get_exec_path():
+        yield shutil.which(f"python{version}", path=directory)
+    prefix = read_output(["pyenv", "prefix", version])
+    yield prefix and os.path.join(prefix, "bin", "python3")
+    yield read_output(["uv", "python", "find", "--system", version])
+
+
+def read_output(command: list[str]) -> str:
+    """Return what a command prints, or "" if it is missing or fails."""
+    try:
+        # Version managers read the settings of the current directory, which may be another project.
+        return os.fsdecode(subprocess.check_output(command, cwd=CLONE, stderr=subprocess.DEVNULL)).strip()
+    except (OSError, subprocess.CalledProcessError):
+        return ""
 
 
 def execute(command: list[str]) -> NoReturn:
@@ -164,10 +224,10 @@ def ensure_dependencies(group: str) -> None:
         wanted = compute_fingerprint()
         has_runtime = is_installed("runtime", wanted)
         installer = create_installer()  # This exits if there is neither pip nor uv, so it must precede the deletion.
-        if not has_runtime and can_use_venv("runtime"):
+        if not has_runtime and find_venv_version():
             log(
-                f"rebuilding {VENV}, because another Python made it, and the tests are to run on this one "
-                f"({platform.python_version()}); if `serve` is running, restart it afterwards"
+                f"rebuilding {VENV} for Python {platform.python_version()}, because another Python made it; "
+                "if `serve` is running, restart it afterwards"
             )
         if read_stamp("dev"):
             group = "dev"  # Keep the test tools when rebuilding the environment.
@@ -185,20 +245,26 @@ def ensure_dependencies(group: str) -> None:
 
 
 def can_use_venv(group: str) -> bool:
-    """Return whether .run-venv is up to date for a group. Only "dev" requires that this Python has made it.
+    """Return whether .run-venv is up to date for a group. Only "dev" requires that this very Python has made it.
 
     A server may be running from the environment, and a rebuild would delete the modules that it has yet to import.
+    So "runtime" keeps another Python's environment, unless a rebuild would bring it to the wanted version.
     """
     if is_installed(group, compute_fingerprint()):
         return True
-    has_stamp = bool(read_stamp("runtime") or read_stamp("dev"))  # Run nothing from a directory that is not ours.
-    if group == "runtime" and has_stamp:
-        with suppress(OSError, subprocess.CalledProcessError):
-            # An interpreter that has been upgraded reports another version than the stamp was computed with.
-            command = [PYTHON, "-I", "-c", "import sys; print(sys.version, end='')"]
-            version = subprocess.check_output(command, stderr=subprocess.DEVNULL, text=True)
-            return is_installed(group, compute_fingerprint(version))
-    return False
+    version = find_venv_version() if group == "runtime" else None
+    if version is None:
+        return False
+    return not is_wanted_python() or version.split(".")[:2] == sys.version.split(".")[:2]
+
+
+def find_venv_version() -> str | None:
+    """Return the `sys.version` of .run-venv, if its Python works and its runtime dependencies are up to date."""
+    if not (read_stamp("runtime") or read_stamp("dev")):
+        return None  # Run nothing from a directory that is not ours.
+    # An interpreter that has been upgraded reports another version than the stamp was computed with.
+    version = read_output([PYTHON, "-I", "-c", "import sys; print(sys.version)"])
+    return version if version and is_installed("runtime", compute_fingerprint(version)) else None
 
 
 def is_installed(group: str, fingerprint: str) -> bool:
@@ -209,6 +275,8 @@ def is_installed(group: str, fingerprint: str) -> bool:
 
 def fill_venv(installer: Installer, group: str) -> None:
     """Install a lock file and the clone into the empty .run-venv, or exit with an explanation."""
+    if not is_wanted_python():
+        log(f"using Python {sys.version.split()[0]}; to get every feature, {describe_python_remedy()}")
     if not can_use_cel_wheels():
         log("this Python cannot use the CEL library, so CEL rules are refused; see docs/install.md")
     installer.install_locked(entry for _, entry in select_entries(group))
@@ -306,18 +374,9 @@ def create_venv() -> None:
 
 
 def create_installer() -> Installer:
-    from tools.installer import Installer  # Needs Python 3.11, but no installed packages.
+    from tools.installer import Installer  # Needs the new Python, but no installed packages.
 
     return Installer(Path(VENV), PYTHON, dict(read_lock_file("dev")))
-
-
-def find_program(*names: str) -> str | None:
-    """Return the path of the first of these programs that is on PATH and works."""
-    for path in filter(None, map(shutil.which, names)):
-        # Version managers put shims on PATH that fail unless their version is selected.
-        if subprocess.call([path, "--version"], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) == 0:
-            return path
-    return None
 
 
 def read_lock_file(group: str) -> list[tuple[str, str]]:

@@ -64,7 +64,7 @@ class Installer:
         self._has_uv_failed = False
         self._pip = find_pip()
         if self._pip is None and shutil.which("uv") is None:
-            sys.exit(f"run.py: this Python has no pip; {_describe_pip_remedy()} or uv, and run this command again")
+            sys.exit(f"run.py: {sys.executable} has no pip; {_describe_pip_remedy()} or uv, and run this command again")
 
     def install_locked(self, entries: Iterable[str]) -> None:
         """Install entries of a lock file, or exit with an explanation."""
