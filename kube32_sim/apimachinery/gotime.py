@@ -6,7 +6,7 @@ from kube32_sim.apimachinery.mock_defenses.unmocked import UTC, datetime, timede
 
 _LAYOUT = "2006-01-02T15:04:05Z07:00"
 _MICRO_LAYOUT = "2006-01-02T15:04:05.000000Z07:00"
-# The patterns limit the hour because datetime.fromisoformat() accepts 24:00 since Python 3.14, and Go does not.
+# The patterns limit the hour because datetime.fromisoformat() accepts 24:00, and Go does not.
 _CANONICAL_RE = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}T(?:[01][0-9]|2[0-3]):[0-9]{2}:[0-9]{2}Z")
 _CANONICAL_MICRO_RE = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}T(?:[01][0-9]|2[0-3]):[0-9]{2}:[0-9]{2}\.[0-9]{6}Z")
 _ZERO = "0001-01-01T00:00:00Z"

@@ -166,7 +166,7 @@ def _list_class_markers(test_class: type) -> list[pytest.Mark]:
     for owner in test_class.__mro__:
         own = _select_markers(vars(owner).get("pytestmark", []))
         inherited = _select_markers(getattr(super(owner, owner), "pytestmark", []))
-        # Before pytest 7.2, a decorator copies the inherited markers to the start of the class's own list.
+        # In `pytestmark = [*Base.pytestmark, ...]`, the inherited markers must not beat those that follow them.
         markers += own[len(inherited) :] if own[: len(inherited)] == inherited else own
     return markers
 

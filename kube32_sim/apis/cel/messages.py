@@ -25,7 +25,7 @@ class LibraryMissingError(CompileError):
     def __init__(self) -> None:
         super().__init__(
             "CEL is not available, because the package cel-expr-python is not installed; in the clone of kube32-sim, "
-            "install it with: pip install '.[cel]' (it needs Python 3.11 to 3.14 on macOS, Windows x86-64 or Linux "
+            "install it with: pip install '.[cel]' (it needs Python 3.14 on macOS, Windows x86-64 or Linux "
             "with glibc)"
         )
 

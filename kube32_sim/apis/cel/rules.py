@@ -5,7 +5,7 @@ Follows apiextensions-apiserver's `pkg/apiserver/schema/cel/validation.go`.
 
 from collections.abc import Callable
 from contextlib import suppress
-from functools import cache, lru_cache, partial
+from functools import cached_property, lru_cache
 from typing import Any, NamedTuple, NoReturn
 
 from kube32_sim.apimachinery.errors import (
@@ -150,8 +150,10 @@ class SchemaRules:
 
     def __init__(self, schema: JsonObject) -> None:
         self._schema = schema
-        # In Python 3.11, a cached_property would block the event loop while a worker thread compiles any other schema.
-        self._compile = cache(partial(build_rule_node, schema, schema))
+
+    @cached_property
+    def _root(self) -> RuleNode | None:
+        return build_rule_node(self._schema, self._schema)
 
     def __bool__(self) -> bool:
         return has_rules(self._schema)
@@ -170,7 +172,7 @@ class SchemaRules:
         `obj` and `old` must be pruned, defaulted and in this version. If an unchanged value violates a rule that does
         not use `oldSelf`, the message is passed to `warn` instead of being returned (ratcheting).
         """
-        root = self._compile()
+        root = self._root
         if root is None:
             return []
         type_meta = {"apiVersion": api_version, "kind": kind}

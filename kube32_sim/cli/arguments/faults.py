@@ -60,7 +60,7 @@ def _add_node_fault_action(actions: Commands) -> None:
     )
     node.add_argument("nodes", nargs="+", metavar="NODE", help="Name of a node.")
     fault = node.add_argument("fault", metavar="FAULT", help=f"One of {NODE_FAULT_SYNTAX}, or none to clear the fault.")
-    # With a selector, argparse takes the fault for a node. Making NODE optional instead would keep Python 3.11 from
+    # With a selector, argparse takes the fault for a node. Making NODE optional instead would keep argparse from
     # accepting an option between the two.
     fault.required = False
     node.add_argument("-l", "--selector", metavar="SELECTOR", help="Select the nodes by label, as in kubectl.")

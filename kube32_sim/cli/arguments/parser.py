@@ -2,7 +2,6 @@
 
 import argparse
 import difflib
-import re
 import sys
 import textwrap
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
@@ -36,11 +35,6 @@ def _describe_two_programs() -> str:
 
 class Parser(argparse.ArgumentParser):
     """Argument parser whose errors name the option, the invalid value and the valid values."""
-
-    def __init__(self, **settings: Any) -> None:
-        super().__init__(**settings)
-        # Treat "-5s" as a value rather than an option, as Python 3.14 does.
-        self._negative_number_matcher = re.compile(r"-\.?\d")
 
     def parse_known_args(self, args: Iterable[str] | None = None, namespace: Any = None) -> tuple[Any, list[str]]:
         arguments = list(sys.argv[1:] if args is None else args)

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from functools import partial
+from itertools import batched
 from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery.selectors import EVERYTHING, LabelSelector
@@ -130,8 +131,8 @@ class StoreLister:
             missing = [stored for stored in select() if stored not in decoded]
             if len(missing) <= DECODE_BATCH_SIZE:
                 break
-            for start in range(0, len(missing), DECODE_BATCH_SIZE):
-                decoded |= {stored: stored.get_object() for stored in missing[start : start + DECODE_BATCH_SIZE]}
+            for batch in batched(missing, DECODE_BATCH_SIZE, strict=False):
+                decoded |= {stored: stored.get_object() for stored in batch}
                 await yield_to_loop()
         return _PrefetchedLister(self, decoded) if decoded else self
 

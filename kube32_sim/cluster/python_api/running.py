@@ -20,7 +20,7 @@ from kube32_sim.cluster.event_loop import acquire_loop, release_loop
 from kube32_sim.cluster.python_api.kubeconfig_variable import add_kubeconfig, remove_kubeconfig
 from kube32_sim.cluster.python_api.operations import ClusterOperations
 from kube32_sim.cluster.python_api.unawaited import UnawaitedCalls
-from kube32_sim.features.pacing.concurrent_code import CALLER_TASKS, awaits_current_task, list_other_tasks
+from kube32_sim.features.pacing.concurrent_code import CALLER_TASKS, list_other_tasks
 
 
 class RunningCluster:
@@ -75,7 +75,7 @@ class RunningCluster:
                 "the .aio methods require a running asyncio event loop; without one, call the blocking methods"
             ) from None
         context = copy_context()  # The coroutine inherits the context from which it is submitted.
-        context.run(CALLER_TASKS.set, frozenset(task for task in list_other_tasks() if not awaits_current_task(task)))
+        context.run(CALLER_TASKS.set, list_other_tasks())
         return await asyncio.wrap_future(context.run(self._background.submit, coroutine))
 
     def _refuse_if_closed(self, coroutine: Coroutine[Any, Any, Any]) -> None:

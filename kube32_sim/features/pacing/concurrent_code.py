@@ -7,7 +7,6 @@ import threading
 from collections.abc import Iterable
 from contextlib import suppress
 from contextvars import ContextVar
-from functools import partial
 from typing import Any
 
 from kube32_sim.apimachinery.util.threads import get_thread_name, list_threads
@@ -33,15 +32,6 @@ def list_other_tasks() -> frozenset[asyncio.Task[Any]]:
     with suppress(RuntimeError):  # The thread has no event loop.
         return frozenset(_exclude_tasks(asyncio.all_tasks() - {asyncio.current_task()}, _RUNNER_MODULES))
     return frozenset()
-
-
-def awaits_current_task(task: asyncio.Task[Any]) -> bool:
-    """Return whether a task is blocked in an `asyncio.wait_for` whose argument is the current task."""
-    # Before Python 3.12, wait_for runs its argument in a new task, whose callback releases the caller's future.
-    # Only private attributes show that link, but those versions no longer change.
-    callbacks = getattr(asyncio.current_task(), "_callbacks", None) or ()
-    waiter = getattr(task, "_fut_waiter", None)
-    return waiter is not None and any(isinstance(each, partial) and each.args == (waiter,) for each, _ in callbacks)
 
 
 def _exclude_tasks(tasks: Iterable[asyncio.Task[Any]], modules: Iterable[str]) -> set[asyncio.Task[Any]]:

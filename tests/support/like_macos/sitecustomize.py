@@ -13,7 +13,7 @@ from functools import wraps
 from pathlib import Path
 from typing import Any
 
-_MISSING_FROM_OS = ("waitid", "sched_getaffinity", "pidfd_open", "unshare", "setns", "memfd_create", "pipe2", "eventfd")
+_MISSING_FROM_OS = ("sched_getaffinity", "pidfd_open", "unshare", "setns", "memfd_create", "pipe2", "eventfd")
 _CLONE = Path(__file__).absolute().parents[3]
 _OWN_FOLDERS = tuple(f"{_CLONE}/{name}/" for name in ("kube32_sim", "controllers", "tests"))
 # Under `kube32_in_cluster`, a library's calls of `open` pass through these files too.
@@ -42,7 +42,7 @@ def _deny_linux_facilities(event: str, arguments: tuple[Any, ...]) -> None:
     if event in ("open", "os.listdir", "os.scandir"):
         if str(arguments[0]).startswith("/proc") and _is_called_by_simulator():
             raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT), arguments[0])
-    elif event == "ctypes.dlsym" and arguments[1] in ("prctl", "unshare", "mount"):
+    elif event == "ctypes.dlsym" and arguments[1] in ("prctl", "mount"):
         raise AttributeError(f"symbol not found: {arguments[1]}")
 
 

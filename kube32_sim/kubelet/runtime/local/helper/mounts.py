@@ -14,7 +14,6 @@ from contextlib import contextmanager, suppress
 from typing import TypedDict
 
 from kube32_sim.kubelet.runtime.local.helper.cleanup import format_mount_label
-from kube32_sim.kubelet.runtime.local.helper.namespaces import call_libc
 
 _MS_RDONLY = 1
 _MS_NOSUID_NODEV_NOEXEC = 2 | 4 | 8
@@ -25,6 +24,7 @@ _MS_REC = 1 << 14
 _MS_UNBINDABLE = 1 << 17
 _MS_PRIVATE = 1 << 18
 _MS_SLAVE = 1 << 19
+_LIBC = ctypes.CDLL(None, use_errno=True)
 
 
 class Mount(TypedDict):
@@ -263,4 +263,6 @@ def _list_mount_points() -> list[str]:
 
 
 def _mount(source: str, target: str, flags: int, kind: str = "", options: str = "") -> None:
-    call_libc("mount", os.fsencode(source), os.fsencode(target), kind.encode(), ctypes.c_ulong(flags), options.encode())
+    if _LIBC.mount(os.fsencode(source), os.fsencode(target), kind.encode(), ctypes.c_ulong(flags), options.encode()):
+        number = ctypes.get_errno()
+        raise OSError(number, f"mount: {os.strerror(number)}")

@@ -1,6 +1,5 @@
 """Create and enter Linux namespaces. Only a process with a single thread can do that."""
 
-import ctypes
 import fcntl
 import os
 import socket
@@ -11,37 +10,25 @@ from contextlib import suppress
 # because a process that the server has forked can keep that open after the server's death.
 PARENT_POLL_SECONDS = 0.25
 
-_CLONE_NEWNS = 0x20000
-_CLONE_NEWUTS = 0x4000000
-_CLONE_NEWUSER = 0x10000000
-_CLONE_NEWNET = 0x40000000
 _SIOCSIFFLAGS = 0x8914
 _IFF_UP = 1
 _MAX_HOSTNAME_LENGTH = 64
-_LIBC = ctypes.CDLL(None, use_errno=True)
-
-
-def call_libc(function: str, *arguments: object) -> None:
-    """Make a system call that Python 3.11 does not wrap. Raise OSError if it fails."""
-    if getattr(_LIBC, function)(*arguments):
-        number = ctypes.get_errno()
-        raise OSError(number, f"{function}: {os.strerror(number)}")
 
 
 def enter_container_namespaces(hostname: str) -> None:
     """Give this process its own host name, its own copy of the mounts, and the right to change those."""
     # Create a user namespace only if necessary. In one, root would lose its access to low ports and other users' files.
     try:
-        call_libc("unshare", _CLONE_NEWNS | _CLONE_NEWUTS)
+        os.unshare(os.CLONE_NEWNS | os.CLONE_NEWUTS)
     except PermissionError:
-        _enter_user_namespace(_CLONE_NEWNS | _CLONE_NEWUTS)
+        _enter_user_namespace(os.CLONE_NEWNS | os.CLONE_NEWUTS)
     # Leader election often uses the host name as the identity. If replicas shared it, each would think that it leads.
     socket.sethostname(hostname[:_MAX_HOSTNAME_LENGTH])
 
 
 def create_network() -> None:
     """Move this process to a new network that has only a loopback interface."""
-    _enter_user_namespace(_CLONE_NEWNET)
+    _enter_user_namespace(os.CLONE_NEWNET)
     with socket.socket() as control:
         fcntl.ioctl(control, _SIOCSIFFLAGS, struct.pack("16sH22x", b"lo", _IFF_UP))
     # Like containerd, let any user listen on a low port. This setting belongs to the new network only. Docker makes
@@ -53,8 +40,8 @@ def create_network() -> None:
 def join_network(holder: int) -> None:
     """Move this process to the network of a process that has called `create_network`."""
     with open(f"/proc/{holder}/ns/user", "rb") as user, open(f"/proc/{holder}/ns/net", "rb") as network:
-        call_libc("setns", user.fileno(), _CLONE_NEWUSER)
-        call_libc("setns", network.fileno(), _CLONE_NEWNET)
+        os.setns(user.fileno(), os.CLONE_NEWUSER)
+        os.setns(network.fileno(), os.CLONE_NEWNET)
 
 
 def hold_network(server: str, descriptor: str) -> None:
@@ -88,7 +75,7 @@ def hold_network(server: str, descriptor: str) -> None:
 def _enter_user_namespace(other_flags: int) -> None:
     """Enter a new user namespace, in which this process keeps its IDs, and other namespaces that belong to it."""
     user, group = os.geteuid(), os.getegid()
-    call_libc("unshare", _CLONE_NEWUSER | other_flags)
+    os.unshare(os.CLONE_NEWUSER | other_flags)
     _write("/proc/self/setgroups", "deny")
     _write("/proc/self/uid_map", f"{user} {user} 1")
     _write("/proc/self/gid_map", f"{group} {group} 1")

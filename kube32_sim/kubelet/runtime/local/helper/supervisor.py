@@ -105,8 +105,7 @@ class _Supervisor:
         while signal.SIGKILL not in (numbers := self._read_signals()):
             for number in numbers:
                 os.kill(program.pid, number)
-            # Reap every child that has exited, and pass the program's exit code to `Popen` by hand. `os.waitid` could
-            # check a child without reaping it, but macOS has that function only from Python 3.13.
+            # Reap every child that has exited, and pass the program's exit code to `Popen` by hand.
             while (ended := os.waitpid(-1, os.WNOHANG))[0]:
                 pid, status = ended
                 if pid == program.pid:
