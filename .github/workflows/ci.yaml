@@ -20,35 +20,31 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 15
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           persist-credentials: false
-      - uses: actions/setup-python@v5
+      - uses: actions/setup-python@v6
         with:
-          python-version: "3.11"
+          python-version-file: .python-version
       - run: bash .ci/run static
 
   check:
-    name: Python ${{ matrix.python }}
+    name: Tests
     runs-on: ubuntu-latest
     # The official image is based on Debian, from which `.ci/run release` installs Chromium and Wine.
     container:
-      image: python:${{ matrix.python }}
+      image: python:3.14
       # Local programs and the comparison with real shells create namespaces and mounts. To test a system that forbids
       # them, a test sets a limit of its own user namespace in /proc/sys, which is otherwise read-only.
       options: >-
         --init --shm-size=1g --cap-add SYS_ADMIN --security-opt apparmor=unconfined
         --security-opt seccomp=unconfined --security-opt systempaths=unconfined
     timeout-minutes: 120
-    strategy:
-      fail-fast: false
-      matrix:
-        python: ["3.11", "3.14"]
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           persist-credentials: false
-      - uses: actions/cache@v4
+      - uses: actions/cache@v5
         with:
           path: .tools
           key: tools-${{ hashFiles('tests/support/programs.py', 'tools/conda_forge.py') }}
@@ -56,10 +52,13 @@ jobs:
         run: echo 0 > /proc/sys/kernel/apparmor_restrict_unprivileged_userns
       - name: Take over the checkout, because root cannot write to another user's files in a user namespace
         run: chown -R 0:0 .
+      - name: Install Python 3.15, on which the checks of a release also run
+        if: inputs.command
+        run: pip install uv && uv python install 3.15
       - run: ${{ inputs.command || 'bash .ci/run tests' }}
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         with:
-          name: dist-${{ matrix.python }}
+          name: dist
           path: dist/
           if-no-files-found: error
 
@@ -71,20 +70,20 @@ jobs:
       fail-fast: false
       matrix:
         os: [macos-latest, windows-latest]
-        python: ["3.11", "3.14"]
+        python: ["3.14"]
         include:
-          - {os: ubuntu-latest, python: "3.12"}
-          - {os: ubuntu-latest, python: "3.13"}
           - {os: ubuntu-latest, python: "3.15"}
-          - {os: ubuntu-24.04-arm, python: "3.13"}
+          - {os: ubuntu-24.04-arm, python: "3.14"}
+    env:
+      KUBE32_SIM_PYTHON: ${{ matrix.python }}
     defaults:
       run:
         shell: bash
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           persist-credentials: false
-      - uses: actions/setup-python@v5
+      - uses: actions/setup-python@v6
         with:
           python-version: ${{ matrix.python }}
       - uses: azure/setup-kubectl@v4

@@ -14,7 +14,7 @@ jobs:
     name: ${{ matrix.name }}
     runs-on: ubuntu-latest
     container:
-      image: python:${{ matrix.python }}
+      image: python:3.14
       # ci.yaml explains these options.
       options: >-
         --init --shm-size=1g --cap-add SYS_ADMIN --security-opt apparmor=unconfined
@@ -24,14 +24,13 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - {name: Long tests, python: "3.11", command: LONG_TESTS=1 PYTEST_TIMEOUT=3000 bash .ci/run release}
-          # Before Python 3.14, measuring branches makes the tests several times slower.
-          - {name: Coverage, python: "3.14", command: bash .ci/run packages && bash .ci/coverage}
+          - {name: Long tests, command: LONG_TESTS=1 PYTEST_TIMEOUT=3000 bash .ci/run release}
+          - {name: Coverage, command: bash .ci/run packages && bash .ci/coverage}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           persist-credentials: false
-      - uses: actions/cache@v4
+      - uses: actions/cache@v5
         with:
           path: .tools
           key: tools-${{ hashFiles('tests/support/programs.py', 'tools/conda_forge.py') }}
@@ -39,8 +38,10 @@ jobs:
         run: echo 0 > /proc/sys/kernel/apparmor_restrict_unprivileged_userns
       - name: Take over the checkout, because root cannot write to another user's files in a user namespace
         run: chown -R 0:0 .
+      - name: Install Python 3.15, on which the checks of a release also run
+        run: pip install uv && uv python install 3.15
       - run: ${{ matrix.command }}
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         if: ${{ !cancelled() && matrix.name == 'Coverage' }}
         with:
           name: coverage

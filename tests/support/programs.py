@@ -74,19 +74,11 @@ ETCD = Program("etcd", "etcd", "3.4.16")
 KUBE_APISERVER = Program("kube-apiserver", "kubernetes-server", "1.34.3")
 KUBE_SCHEDULER = Program("kube-scheduler", KUBE_APISERVER.package, KUBE_APISERVER.version)
 KUBE_CONTROLLER_MANAGER = Program("kube-controller-manager", KUBE_APISERVER.package, KUBE_APISERVER.version)
-NODE = Program("node", "nodejs", "24.16.0")
+NODE = Program("node", "nodejs", "26.10.0")
 MICROPYTHON = Program("micropython", "micropython", "1.28.0")
 """The last version whose `requests` cannot read chunks. A newer one would hide that from the example's tests."""
-WINDOWS_PYTHON = Program("python.exe", "python", "3.12.14", platform="win-64")
+WINDOWS_PYTHON = Program("python.exe", "python", "3.14.7", platform="win-64")
 """Only .ci/windows uses it, under Wine."""
-PYTHONS = {
-    version.rpartition(".")[0]: Program("python3", "python", version)
-    for version in ("3.11.17", "3.12.15", "3.13.16", "3.14.8", "3.15.1")
-}
-"""Each supported Python, by minor version. Only .ci/python uses them.
-
-None may have the version of `WINDOWS_PYTHON`, because `main` tells programs apart by package and version.
-"""
 
 REGULAR_SUITE = (DEFAULT_KUBECTL, HELM[4], ETCD)
 ALL = {
@@ -175,7 +167,7 @@ def main(arguments: list[str]) -> None:
     parser.add_argument("specs", nargs="*", help="Packages to install. Defaults to those of the regular suite.")
     parser.add_argument("--all", action="store_true", help="Also install the programs of the slow suites.")
     options = parser.parse_args(arguments)
-    programs = ALL | {python.spec: python for python in (WINDOWS_PYTHON, *PYTHONS.values())}
+    programs = ALL | {WINDOWS_PYTHON.spec: WINDOWS_PYTHON}
     for program in [programs[spec] for spec in (ALL if options.all else options.specs)] or REGULAR_SUITE:
         try:
             conda_forge.ensure_installed(program)
