@@ -44,7 +44,7 @@ OTHER_SHELL_LINES = (
     "export KUBEBUILDER_ASSETS=",  # The tests of the envtest command stand in for these two.
     "go test ",
     "python3 run.py test",  # CI runs the equivalent of these three.
-    "python3 -m venv ",
+    "python3.14 -m venv ",
     "pip install ",
     "pip list ",
 )
