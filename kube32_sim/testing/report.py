@@ -41,6 +41,8 @@ FROZEN_CLOCK_HINT = (
     'Call advance() or wait_for(), or use clock="ticking" to let time pass by itself.'
 )
 MAX_RUSHED_INTERVAL = 0.05  # mean seconds between reads that can be explained without any sleep
+# On the shared clock, a test has no reason to mock a sleep, so only the many reads of a retry loop suggest one.
+MIN_SHARED_CLOCK_POLLS = 10
 RUSH_WINDOW = 5.0  # seconds before a failure; earlier reads were followed by an advance or by other work
 RUSHED_POLLS_HINT = "a client repeated a read ({request}) while almost no cluster time passed, and work was due."
 MOCKED_SLEEP_REMEDY = (
@@ -282,8 +284,9 @@ def _find_rushed_polls(engine: Engine, requests: Sequence[ClientRequest]) -> str
     for request in requests:
         if request.verb in ("get", "list") and request.time >= clock.now() - RUSH_WINDOW:
             times_by_read[str(request)].append(request.time)
+    min_polls = MIN_SHARED_CLOCK_POLLS if clock.mode == "Shared" else MIN_POLLS
     for read, times in times_by_read.items():
-        if len(times) < MIN_POLLS:
+        if len(times) < min_polls:
             continue
         # Leave out the first interval, in which a client may have imported its models.
         mean_interval = (times[-1] - times[1]) / (len(times) - 2)

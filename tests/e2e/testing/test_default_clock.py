@@ -248,3 +248,32 @@ def test_skip_beside_other_code_warns_until_a_clock_is_chosen(suite: Suite) -> N
         ]
     )
     assert result.stdout.str().count("ApiWarning") == 4
+
+
+POOL_TESTS = """
+import asyncio, threading
+
+def test_finished_job(kube32):
+    async def main():
+        await asyncio.to_thread(print)  # kubernetes.aio reads its kubeconfig like this.
+        await kube32.aio.advance("20s")
+
+    asyncio.run(main())
+
+def test_running_job(kube32):
+    async def main():
+        stop = threading.Event()
+        asyncio.get_running_loop().run_in_executor(None, stop.wait, 600)
+        await kube32.aio.advance("20s")
+        stop.set()
+
+    asyncio.run(main())
+"""
+
+
+@pytest.mark.slow
+def test_skip_beside_a_pools_thread_warns_only_during_a_job(suite: Suite) -> None:
+    suite.write(test_pool=POOL_TESTS)
+    result = suite.run()
+    result.assert_outcomes(passed=2, warnings=1)
+    result.stdout.fnmatch_lines(["*::test_running_job", "*ApiWarning: * of thread 'asyncio_0' stayed *"])

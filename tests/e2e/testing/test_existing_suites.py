@@ -246,6 +246,22 @@ def test_late_report(kube32):
     suite.run("-klate_report", "-okube32_clock=virtual").stdout.fnmatch_lines(["*almost no cluster time passed*"])
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize(("clock", "hints"), [("shared", 0), ("ticking", 1)])
+def test_few_quick_reads_suggest_a_mocked_sleep_except_on_the_shared_clock(
+    suite: Suite, clock: str, hints: int
+) -> None:
+    quick_reads = """
+def test_quick_reads(kube32):
+    kube32.apply(POD)
+    assert is_running(kube32) or is_running(kube32) or is_running(kube32)
+"""
+    suite.write(test_it=POD + RETRIES + quick_reads)
+    result = suite.run("-kquick_reads", f"-okube32_clock={clock}")
+    result.assert_outcomes(failed=1)
+    assert result.stdout.str().count("mocked a sleep") == hints
+
+
 def test_test_that_expects_no_kubeconfig_gets_a_remedy_that_works(suite: Suite) -> None:
     suite.write(
         app="""
