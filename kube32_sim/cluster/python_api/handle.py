@@ -327,11 +327,12 @@ class Kube32(_Handle):
                 pytest's root directory.
             args: The arguments of the function, or the rest of the command line.
             env: Variables that a script gets in addition to the test's.
-            check: Whether a script's exit status, or a signal that ends it, fails the test. An exception always does.
+            check: Whether an exit status, a signal or a task's unretrieved exception fails the test. An exception that
+                ends a thread always does.
 
         Raises:
             ValueError: The cluster is on another clock, the script or module does not exist, or a function is
-                given `env` or `check=False`.
+                given `env`.
         """
         __tracebackhide__ = True
         return self._start_program(program, args, env, check=check)

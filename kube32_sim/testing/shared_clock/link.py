@@ -42,6 +42,7 @@ class Launch(NamedTuple):
         connection: The file descriptor of its socket, or on Windows, the result of `socket.share`.
         isolation: The user's clusters and the simulator's kubeconfig, or None if isolation is off.
         in_cluster: What `load_incluster_config` loads, or None without `kube32_in_cluster`.
+        check: Whether a task's exception that nothing has retrieved is a failure.
     """
 
     directory: Path
@@ -49,6 +50,7 @@ class Launch(NamedTuple):
     import_paths: list[str]
     isolation: tuple[UserClusters, Path] | None
     in_cluster: ClientSettings | None
+    check: bool
 
 
 class Answer(NamedTuple):

@@ -126,7 +126,7 @@ def _share_clock(launch: Launch, report: Report) -> None:
     table.on_thread_error = partial(_report_thread_error, report)
     tracked = AnsweringThread(table, connection)
     table.current.thread = table.threads[tracked.thread] = tracked
-    report_tasks = _watch_tasks(report)
+    report_tasks = _watch_tasks(report, check=launch.check)
 
     def report_and_wait(*args: Any, **named: Any) -> Any:
         report_tasks()  # A signal may end the script in this wait, without running its exit handlers.
@@ -138,7 +138,7 @@ def _share_clock(launch: Launch, report: Report) -> None:
     vars(_thread)["start_new_thread"] = stdlib.start_daemon_thread  # Scripts for MicroPython have no `threading`.
 
 
-def _watch_tasks(report: Report) -> Callable[[], None]:
+def _watch_tasks(report: Report, *, check: bool) -> Callable[[], None]:
     """Return a function that reports the first unretrieved crash of a task, or "", if that has changed."""
     reported: str | None = None
 
@@ -150,7 +150,9 @@ def _watch_tasks(report: Report) -> Callable[[], None]:
             known = reported = crash
             report("task", crash or "")
 
-    crashes: TaskCrashes = TaskCrashes(lambda: report("crash", crashes.describe_first() or ""), report_change)
+    crashes: TaskCrashes = TaskCrashes(
+        lambda: report("crash", crashes.describe_first() or ""), report_change, check=check
+    )
     watch_tasks(lambda: crashes)
     return report_change
 

@@ -78,7 +78,7 @@ class RunningScript:
 
     Args:
         arguments: What would follow `python` in a command.
-        check: Whether an exit status other than 0, or a signal, is a failure.
+        check: Whether an exit status other than 0, a signal or a task's unretrieved exception is a failure.
         on_failure: Is called in any thread once `failure` has been set.
 
     Attributes:
@@ -145,6 +145,7 @@ class RunningScript:
             import_paths,
             isolation=self._isolation.get_script_settings(),
             in_cluster=self._isolation.prepare_in_cluster_settings(),
+            check=self._checks_exit,
         )
         self._write(pickle.dumps(launch))
 

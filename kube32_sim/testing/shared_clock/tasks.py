@@ -3,8 +3,8 @@
 asyncio only logs such an exception, once the task is collected. This module reads two private attributes of a task,
 `_exception` and `_log_traceback`, because asking for the exception would retrieve it.
 
-The futures of functions such as `gather` and `run_in_executor` count as tasks. A crashed callback counts as a dropped
-task, because its exception cannot be retrieved.
+The futures of functions such as `gather` and `run_in_executor` count as tasks. A crashed callback is reported at
+once, like a dropped task, because its exception cannot be retrieved.
 """
 
 from __future__ import annotations
@@ -23,6 +23,7 @@ from kube32_sim.testing.shared_clock.failures import describe_failure
 from kube32_sim.testing.shared_clock.threads import ProgramStopped
 
 _CRASHES = "kube32_crashes"  # the attribute of a crashed task that holds its program's `TaskCrashes`
+_REMEDY = "hint: if the program would retrieve the exception later, pass check=False to start()"
 
 
 class TaskCrashes:
@@ -31,12 +32,16 @@ class TaskCrashes:
     Args:
         on_loss: Is called when the program has dropped a crashed task, whose exception it can then never retrieve.
         on_retrieval: Is called when a thread has retrieved the exception of `run_coroutine_threadsafe`.
+        check: Whether crashed tasks count. A crashed callback always does.
 
     Attributes:
         is_recording: Whether further crashes count. Those that result from a stop do not.
     """
 
-    def __init__(self, on_loss: Callable[[], None], on_retrieval: Callable[[], None] = lambda: None) -> None:
+    def __init__(
+        self, on_loss: Callable[[], None], on_retrieval: Callable[[], None] = lambda: None, *, check: bool
+    ) -> None:
+        self._checks_tasks = check
         self.is_recording = True
         self.on_retrieval = on_retrieval
         self._on_loss = on_loss
@@ -59,7 +64,7 @@ class TaskCrashes:
         return [task for reference in self._crashed.keyrefs() if (task := reference()) is not None]
 
     def note_end(self, task: _Watched) -> None:
-        if task._log_traceback and self._is_crash(task._exception):
+        if self._checks_tasks and task._log_traceback and self._is_crash(task._exception):
             self._crashed[task] = ""
             setattr(task, _CRASHES, self)
 
@@ -77,7 +82,7 @@ class TaskCrashes:
                 self.note_loss(unwatched)
 
     def note_loss(self, task: _Watched) -> None:
-        if self._lost is None:
+        if self._checks_tasks and self._lost is None:
             self._lose(task.get_loop(), _describe_task(task))
 
     def _lose(self, loop: AbstractEventLoop, description: str) -> None:
@@ -143,7 +148,8 @@ _Watched = Future[Any] | _ThreadsafeFuture
 
 def _describe_task(task: _Watched) -> str:
     assert task._exception is not None
-    return f"one of its tasks crashed, and nothing retrieved the exception:\n{describe_failure(task._exception)}"
+    traceback = describe_failure(task._exception)
+    return f"one of its tasks crashed, and nothing retrieved the exception:\n{traceback}\n{_REMEDY}"
 
 
 def watch_tasks(find_crashes: Callable[[], TaskCrashes | None]) -> None:

@@ -7,7 +7,7 @@ import pytest
 from tests.support.plugin import SETTINGS, Suite
 
 RETURN_VALUES = """
-import asyncio, time, pytest
+import asyncio, sys, time, pytest
 
 @pytest.mark.parametrize("value", [1, -1, 0, None, True, "1"], ids=repr)
 def test_function(kube32, value):
@@ -16,6 +16,16 @@ def test_function(kube32, value):
 def test_coroutine(kube32):
     kube32.start(asyncio.sleep, 10, 3)
     kube32.advance("1m")
+
+def test_exit(kube32):
+    kube32.start(sys.exit, 4)
+
+def test_unchecked_status(kube32):
+    kube32.start(lambda: 1, check=False)
+    kube32.start(sys.exit, 4, check=False)
+
+def test_unchecked_exception(kube32):
+    kube32.start(int, "x", check=False)
 
 def test_status_after_the_stop(kube32):
     def main():
@@ -208,7 +218,8 @@ def shared(suite: Suite) -> Suite:
 def test_nonzero_integer_from_a_function_fails_the_test(shared: Suite) -> None:
     shared.write(test_it=RETURN_VALUES)
     result = shared.run()
-    result.assert_outcomes(failed=3, passed=5)
+    result.assert_outcomes(failed=5, passed=6)
+    result.stdout.fnmatch_lines(["SystemExit: 4", "hint: *check=False*", "_* test_unchecked_exception _*"])
     result.stdout.fnmatch_lines(["it returned 1, *", "it returned -1, *", "it returned 3, *"])
 
 
@@ -238,6 +249,7 @@ def test_crashed_task_fails_the_test_unless_its_exception_is_retrieved(shared: S
     result = run_programs(shared, program, crashing + harmless)
     # A program that keeps a task is judged at its stop, which is part of the teardown.
     result.assert_outcomes(failed=4, errors=2, passed=9)
+    assert result.stdout.str().count("pass check=False to start()") == 6
     assert_crashed(result, crashing)
 
 
@@ -272,3 +284,12 @@ def test_crashed_callback_fails_the_test_unless_the_stop_has_begun(shared: Suite
     result = run_programs(shared, program, [*crashing, "callback_of_cancelled_task", "callback_at_stop"])
     result.assert_outcomes(failed=2, passed=2)
     assert_crashed(result, crashing, "a callback of its event loop crashed")
+
+
+@as_function_and_script
+def test_unchecked_program_may_leave_exceptions_unretrieved(shared: Suite, program: str) -> None:
+    tasks = ["dropped", "kept_until_stop", "kept_until_return", "built_directly", "in_server"]
+    futures = ["gathered_and_dropped", "job_dropped", "submitted_and_dropped"]
+    result = run_programs(shared, f"{program}, check=False", [*tasks, *futures, "callback_soon"])
+    result.assert_outcomes(failed=1, passed=8)
+    assert_crashed(result, ["callback_soon"], "a callback of its event loop crashed")

@@ -227,11 +227,6 @@ def test_wait_does_not_excuse_an_exit(kube32: Kube32, statement: str) -> None:
         program.wait()
 
 
-def test_function_cannot_be_unchecked(kube32: Kube32) -> None:
-    with pytest.raises(ValueError, match="check=False is only for a script"):
-        kube32.start(int, check=False)
-
-
 def test_wait_refuses_a_function(kube32: Kube32) -> None:
     with pytest.raises(ValueError, match="start it as a script"):
         kube32.start(int).wait()
