@@ -17,13 +17,14 @@ from contextlib import asynccontextmanager
 from dataclasses import replace
 from functools import cached_property, partial
 from typing import Any, Self
-from urllib.parse import quote
+from urllib.parse import quote, urlsplit
 from weakref import WeakSet
 
 import aiohttp
 import orjson
 from aiohttp.connector import Connection
 from aiohttp.http_exceptions import HttpProcessingError
+from multidict import CIMultiDict
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.inputs.pem import load_certificates, load_key_pair
@@ -118,7 +119,7 @@ class HttpClient:
         # then refuse to write to it. A proxy may replace the User-Agent, so a second header identifies this client too.
         headers = {"User-Agent": f"{program}/{VERSION} (kube32-sim)", "Sim-Kube32-Client": program, "Accept": JSON}
         # These are not among the session's headers, because aiohttp would also send those to a proxy, in plain text.
-        self._auth_headers: dict[str, str] = {}
+        self._auth_headers = CIMultiDict(access.impersonation)
         if access.token:
             self._auth_headers["Authorization"] = f"Bearer {access.token}"
         elif access.username:
@@ -148,7 +149,9 @@ class HttpClient:
 
     @cached_property
     def _proxy(self) -> str | None:
-        return find_proxy(self._base, os.environ)
+        access = self._access
+        has_credentials = bool(access.token or access.username or access.exec_plugin or urlsplit(self._base).username)
+        return find_proxy(self._base, os.environ, has_credentials=has_credentials)
 
     def close_watches(self) -> None:
         """Close all open watches, as if their connections had broken."""
@@ -311,7 +314,9 @@ class HttpClient:
         plugin = self._access.exec_plugin
         credential = None
         for may_retry in (True, False):
-            headers = self._auth_headers | ({} if body is None else {"Content-Type": media})
+            headers = self._auth_headers.copy()
+            if body is not None:
+                headers["Content-Type"] = media
             if plugin is not None:
                 async with asyncio.timeout(self._timeout):
                     credential = await plugin.get_credential()

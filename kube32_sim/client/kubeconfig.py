@@ -12,7 +12,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, BinaryIO
-from urllib.parse import unquote
+from urllib.parse import quote, unquote
 
 from kube32_sim.apimachinery.inputs.documents import parse_documents, parse_object
 from kube32_sim.apimachinery.inputs.text import InputError, decode_stream, read_bytes, read_text
@@ -45,6 +45,7 @@ class Access:
     Attributes:
         ca: The CA bundle that verifies the server, or None to use the system's CAs.
         namespace: The default namespace of the kubeconfig context, or "".
+        impersonation: The `Impersonate-*` headers to send, some of which may repeat.
         origin: The kubeconfigs and context that the settings were read from, if any.
     """
 
@@ -60,6 +61,7 @@ class Access:
     namespace: str = ""
     exec_plugin: ExecPlugin | None = None
     origin: Commands | None = field(default=None, compare=False)
+    impersonation: tuple[tuple[str, str], ...] = ()
 
     @property
     def commands(self) -> Commands:
@@ -292,11 +294,17 @@ def find_servers(
     return list(by_url.values())
 
 
+def _lower_scheme(url: str) -> str:
+    scheme, separator, rest = url.partition("://")
+    return f"{scheme.lower()}://{rest}" if separator else url
+
+
 def _build_access_from_url(url: str) -> Access:
     """Build connection settings from a server URL.
 
     A username and password in the URL are moved to their own fields, because the URL appears in messages.
     """
+    url = _lower_scheme(url)
     scheme, _, rest = url.partition("://")
     authority, slash, path = rest.partition("/")
     user, at, host = authority.rpartition("@")
@@ -337,7 +345,7 @@ def read_access(paths: list[Path], context_name: str = "", server: str = "") -> 
     origin = Commands(kubeconfigs=tuple(str(path.absolute()) for path in paths), context=current)
     access = Access(
         origin=origin,
-        server=cluster["server"],
+        server=_lower_scheme(cluster["server"]),
         token=_read_token(user, user_dir, source),
         ca=_read_data_or_file(cluster, "certificate-authority", base_dir),
         insecure=insecure,
@@ -347,14 +355,18 @@ def read_access(paths: list[Path], context_name: str = "", server: str = "") -> 
         username=_get_username(user, source),
         password=_get_string(user, "password", source),
         namespace=_get_string(context, "namespace", source),
+        impersonation=_read_impersonation(user, source),
     )
+    # Impersonation is kept without the credentials, because it may be what limits the user's rights.
+    anonymous = Access("", namespace=access.namespace, impersonation=access.impersonation)
     if "://" not in access.server:  # kubectl then uses plain HTTP, and sends no credentials.
-        access, user = Access(f"http://{access.server}", namespace=access.namespace, origin=origin), {}
+        access, user = replace(anonymous, server=f"http://{access.server}", origin=origin), {}
     if server:
         scheme = access.server.partition("://")[0]
         override = _build_access_from_url(server if "://" in server else f"{scheme}://{server}")
         if scheme == "https" and not override.server.startswith("https:"):
-            return replace(override, namespace=access.namespace)  # Do not send the credentials in clear text.
+            # Do not send the kubeconfig's credentials in clear text.
+            return replace(anonymous, server=override.server, username=override.username, password=override.password)
         access = replace(access, server=override.server, origin=replace(origin, server=override.server))
     # As in kubectl, static credentials take precedence over the plugin.
     if user.get("exec") is None or access.token or access.username or access.client_certificate:
@@ -412,9 +424,6 @@ def _read_exec_config(config: object, directory: Path, source: str) -> JsonObjec
 
 UNSUPPORTED_FIELDS = {
     "auth-provider": "for credentials",
-    "as": "for impersonation",
-    "as-uid": "for impersonation",
-    "as-groups": "for impersonation",
     "proxy-url": "to reach the server",
 }
 
@@ -424,6 +433,28 @@ def _get_string(entry: JsonObject, field: str, source: str) -> str:
     if value is not None and not isinstance(value, str):
         raise KubeconfigError(f"the kubeconfig {source}: {field} must be a string")
     return value or ""
+
+
+def _read_impersonation(user: JsonObject, source: str) -> tuple[tuple[str, str], ...]:
+    """Return the headers for `as`, `as-uid`, `as-groups` and `as-user-extra`."""
+    extra = user.get("as-user-extra") or {}
+    if not isinstance(extra, dict):
+        raise KubeconfigError(f"the kubeconfig {source}: as-user-extra must be a mapping")
+    name, uid = _get_string(user, "as", source), _get_string(user, "as-uid", source)
+    headers = [("Impersonate-Uid", uid)] if uid else []
+    headers += [("Impersonate-Group", group) for group in _get_strings(user, "as-groups", source)]
+    for key in extra:
+        headers += [(f"Impersonate-Extra-{quote(key, safe='')}", value) for value in _get_strings(extra, key, source)]
+    if headers and not name:
+        raise KubeconfigError(f'the kubeconfig {source}: as-uid, as-groups and as-user-extra need a user in "as"')
+    return (("Impersonate-User", name), *headers) if name else ()
+
+
+def _get_strings(entry: JsonObject, field: str, source: str) -> list[str]:
+    values = entry.get(field) or []
+    if not isinstance(values, list) or not all(isinstance(value, str) for value in values):
+        raise KubeconfigError(f"the kubeconfig {source}: {field} must be a list of strings")
+    return values
 
 
 def _read_token(user: JsonObject, base_dir: Path, source: str) -> str:

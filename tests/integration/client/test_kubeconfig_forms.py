@@ -38,7 +38,9 @@ FORMS = {
 
 
 async def echo_authorization(request: web.BaseRequest) -> web.Response:
-    return web.json_response({"authorization": request.headers.get("Authorization")})
+    """Respond with the impersonation headers, or else the credentials."""
+    identity = sorted(f"{name.lower()}: {value}" for name, value in request.headers.items() if "Impersonate" in name)
+    return web.json_response({"authorization": "; ".join(identity) or request.headers.get("Authorization")})
 
 
 @pytest_asyncio.fixture
@@ -91,6 +93,37 @@ async def test_form_sends_the_expected_credentials(tmp_path: Path, url: str, for
 async def test_no_credentials_are_sent_without_a_scheme_or_a_user(tmp_path: Path, scheme: str, users, ask) -> None:
     async with RawTestServer(echo_authorization) as server:
         assert await ask(write_kubeconfig(tmp_path, {"server": f"{scheme}127.0.0.1:{server.port}"}, users)) is None
+
+
+@each_client
+async def test_scheme_may_be_in_capitals(tmp_path: Path, url: str, ask) -> None:
+    assert await ask(write_kubeconfig(tmp_path, {"server": url.upper()}, {"a": {"token": "inline"}})) == "Bearer inline"
+
+
+def test_server_option_in_capitals_keeps_the_credentials(tmp_path: Path) -> None:
+    path = write_kubeconfig(tmp_path, {"server": "https://a"}, {"a": {"token": "inline"}})
+    assert read_access([path], server="HTTPS://b").token == "inline"
+
+
+@each_client
+async def test_impersonation_fields_become_headers(tmp_path: Path, url: str, ask) -> None:
+    user = {"token": "t", "as": "ann", "as-uid": "1", "as-groups": ["a", "b"], "as-user-extra": {"x.io/k": ["c", "d"]}}
+    assert (await ask(write_kubeconfig(tmp_path, {"server": url}, {"a": user}))).split("; ") == [
+        "impersonate-extra-x.io%2fk: c",
+        "impersonate-extra-x.io%2fk: d",
+        "impersonate-group: a",
+        "impersonate-group: b",
+        "impersonate-uid: 1",
+        "impersonate-user: ann",
+    ]
+
+
+@each_client
+@pytest.mark.parametrize("scheme", ["", "http://"])
+async def test_impersonation_also_applies_without_tls(tmp_path: Path, scheme: str, ask) -> None:
+    async with RawTestServer(echo_authorization) as server:
+        path = write_kubeconfig(tmp_path, {"server": f"{scheme}127.0.0.1:{server.port}"}, {"a": {"as": "ann"}})
+        assert await ask(path) == "impersonate-user: ann"
 
 
 @pytest.mark.parametrize("line", ["token: *s3cret", "token: s3cret: x", "\ttoken: s3cret"])
