@@ -47,19 +47,19 @@ class Document(NamedTuple):
         return tuple(f"{text}; the last value is used" for text in self.duplicate_keys)
 
 
-def parse_strictly(text: str) -> list[Document]:
+def parse_strictly(text: str, *, dialect: yamltext.Dialect = "kubernetes") -> list[Document]:
     """Return the non-empty documents of a stream. Raise InputError for the first syntax error or duplicate key."""
     documents = []
-    for document in parse_documents(text):
+    for document in parse_documents(text, dialect=dialect):
         if problem := document.error_message or next(iter(document.duplicate_keys), None):
             raise InputError(problem)
         documents.append(document)
     return documents
 
 
-def parse_object(text: str) -> dict[str, Any]:
+def parse_object(text: str, *, dialect: yamltext.Dialect = "kubernetes") -> dict[str, Any]:
     """Return the only object in a stream. Raise InputError if it is invalid, or if the stream holds anything else."""
-    documents = parse_strictly(text)
+    documents = parse_strictly(text, dialect=dialect)
     if len(documents) > 1:
         raise InputError(f"line {documents[1].line}: a second document starts here; the file must contain only one")
     if not documents or not isinstance(documents[0].value, dict):
@@ -67,7 +67,9 @@ def parse_object(text: str) -> dict[str, Any]:
     return documents[0].value
 
 
-def parse_documents(text: str, *, limit_size: bool = True) -> Iterator[Document]:
+def parse_documents(
+    text: str, *, limit_size: bool = True, dialect: yamltext.Dialect = "kubernetes"
+) -> Iterator[Document]:
     """Yield the non-empty documents of a stream in order. With `limit_size`, each must be as small as a request."""
     offset = _skip_space(text, 0)
     line = 1 + text.count("\n", 0, offset)
@@ -86,7 +88,7 @@ def parse_documents(text: str, *, limit_size: bool = True) -> Iterator[Document]
         end = _skip_space(text, yaml_start)
         line += text.count("\n", offset, end)
         offset = end
-    documents = _parse_yaml_stream(text[yaml_start:], text.count("\n", 0, yaml_start), limit_size)
+    documents = _parse_yaml_stream(text[yaml_start:], text.count("\n", 0, yaml_start), limit_size, dialect)
     if first := next(documents, None):
         yield json_error if json_error and first.error_message else first
     yield from documents
@@ -137,7 +139,7 @@ def _split_yaml_stream(data: bytes) -> Iterator[tuple[int, bytes]]:
     yield first_line, data[start:]
 
 
-def _parse_yaml_stream(text: str, lines_before: int, limit_size: bool) -> Iterator[Document]:
+def _parse_yaml_stream(text: str, lines_before: int, limit_size: bool, dialect: yamltext.Dialect) -> Iterator[Document]:
     # With a budget for each document, a stream of many small documents could still exhaust memory.
     alias_budget = yamltext.AliasBudget(yamltext.MAX_ALIASED_BYTES + _MAX_ALIAS_GROWTH * len(text))
     if "\r" in text:  # YAML treats all three kinds of line break alike.
@@ -156,7 +158,9 @@ def _parse_yaml_stream(text: str, lines_before: int, limit_size: bool) -> Iterat
             )
             continue
         try:
-            value, repeated = yamltext.loads(part, alias_budget, limit_size=limit_size, allow_rest=False)
+            value, repeated = yamltext.loads(
+                part, alias_budget, limit_size=limit_size, allow_rest=False, dialect=dialect
+            )
         except yamltext.YamlError as error:
             line = offset + error.line
             problem = re.sub(r"^yaml: (line \d+: )?", "", str(error))

@@ -11,7 +11,7 @@ import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from functools import cache
-from typing import Any, NamedTuple
+from typing import Any, Literal, NamedTuple
 
 from kube32_sim.apimachinery.serializer.field_validation import MAX_STRICT_ERRORS
 from kube32_sim.apimachinery.types import JsonObject
@@ -54,6 +54,11 @@ _NODE_BYTES = 8  # estimated size of a node without its text
 # Smaller documents parse quickly, and a stream of them would displace the large ones.
 _MIN_CACHED_BYTES = 4096
 _PARSED = ContentCache(max_bytes=16 << 20)
+
+
+type Dialect = Literal["kubernetes", "kind"]
+"""Whose rules apply. kind decodes with go-yaml v3 into string fields: `1.10` and `yes` stay text, and a mapping's own
+keys win over those of `<<`."""
 
 
 class YamlError(ValueError):
@@ -100,6 +105,7 @@ class _OpenCollection:
 class _ParserState:
     alias_budget: AliasBudget
     limit_size: bool
+    dialect: Dialect
     stack: list[_OpenCollection] = field(default_factory=list)
     anchors: dict[str, _Anchor] = field(default_factory=dict)
     duplicate_keys: list[str] = field(default_factory=list)
@@ -111,7 +117,12 @@ class _ParserState:
 
 
 def loads(
-    data: bytes, alias_budget: AliasBudget | None = None, *, limit_size: bool = True, allow_rest: bool = True
+    data: bytes,
+    alias_budget: AliasBudget | None = None,
+    *,
+    limit_size: bool = True,
+    allow_rest: bool = True,
+    dialect: Dialect = "kubernetes",
 ) -> tuple[Any, list[str]]:
     """Parse the first document of a YAML stream, raising `YamlError` if it is invalid or too large.
 
@@ -121,12 +132,12 @@ def loads(
     """
     import yaml
 
-    is_cacheable = limit_size and len(data) >= _MIN_CACHED_BYTES
+    is_cacheable = limit_size and dialect == "kubernetes" and len(data) >= _MIN_CACHED_BYTES
     cache_key = data + bytes([allow_rest]) if is_cacheable else b""
     if is_cacheable and (cached := _PARSED.get(cache_key)):
         value, duplicate_keys = marshal.loads(cached)
         return value, duplicate_keys
-    state = _ParserState(alias_budget or AliasBudget(), limit_size)
+    state = _ParserState(alias_budget or AliasBudget(), limit_size, dialect)
     handlers = _get_event_handlers()
     events = _parse_events(data)
     try:
@@ -226,7 +237,8 @@ def _handle_scalar(state: _ParserState, event: Any) -> None:
         text = event.value
         value = state.plain_scalar_cache.get(text, state)
         if value is state:
-            value = state.plain_scalar_cache[text] = _resolve_plain(text)
+            is_text = state.dialect == "kind" and text not in _NULLS
+            value = state.plain_scalar_cache[text] = text if is_text else _resolve_plain(text)
     else:
         value = _resolve_scalar(event)
     size = _NODE_BYTES + len(event.value)
@@ -315,10 +327,11 @@ def _add_to_parent(state: _ParserState, value: Any, event: Any) -> None:
 def _set_mapping_value(state: _ParserState, parent: _OpenCollection, value: Any, event: Any) -> None:
     name = parent.key or ""
     if name == "<<" and not parent.is_key_quoted:
-        # Unlike in the YAML specification, Go lets a merge overwrite the keys above it.
         for mapping in _iter_merge_sources(value):
             parent.merged_keys.update(key for key in mapping if key not in parent.value)
-            parent.value.update(mapping)
+            # Unlike the YAML specification, Kubernetes lets a merge overwrite the keys above it.
+            keys = mapping if state.dialect == "kubernetes" else parent.merged_keys
+            parent.value.update(item for item in mapping.items() if item[0] in keys)
         return
     if name in parent.merged_keys:
         parent.merged_keys.remove(name)

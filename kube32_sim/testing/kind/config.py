@@ -54,7 +54,8 @@ def plan_cluster(request: Namespace) -> ClusterPlan:
     except ValueError as error:
         raise KindError(f"--wait: {error}") from None
     try:
-        config: Any = parse_object(decode_text(bytes.fromhex(request.config))) if request.config else _TYPE_FIELDS
+        text = decode_text(bytes.fromhex(request.config or ""))
+        config: Any = parse_object(text, dialect="kind") if request.config else _TYPE_FIELDS
     except InputError as error:
         raise KindError(f"--config: {error}") from None
     ignored = _check_fields(config, "", {"kind": str, "apiVersion": str, "name": str, "nodes": list}, _IGNORED_FIELDS)
@@ -110,5 +111,5 @@ def _plan_nodes(cluster_name: str, nodes: list[JsonObject]) -> list[NodePlan]:
 
 
 def _format_label(value: Any) -> Any:
-    """Convert an unquoted value such as `ingress-ready: true` to a string, as kind's YAML parser does."""
+    """Convert a number or Boolean in a JSON file to a string, as kind does."""
     return json.dumps(value) if isinstance(value, int | float) else value or ""

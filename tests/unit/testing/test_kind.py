@@ -55,6 +55,24 @@ def test_invalid_configuration_is_rejected(tmp_path: Path, text: str, message: s
         plan_cluster(parse_request(["create", "cluster", f"--config={tmp_path}/kind.yaml"]))
 
 
+def plan_nodes(directory: Path, nodes: str) -> list[NodePlan]:
+    (directory / "kind.yaml").write_text(f"{HEADER}nodes:\n{nodes}")
+    return plan_cluster(parse_request(["create", "cluster", f"--config={directory}/kind.yaml"])).nodes
+
+
+@pytest.mark.parametrize(
+    "second", ["{role: worker, <<: *first}", "{<<: *first, role: worker}", "{<<: [{role: worker}, *first]}"]
+)
+def test_own_keys_and_earlier_sources_win_in_a_merge(tmp_path: Path, second: str) -> None:
+    nodes = plan_nodes(tmp_path, f"- &first {{role: control-plane, labels: {{tier: web}}}}\n- {second}")
+    assert nodes[1] == NodePlan("kind-worker", {"tier": "web"}, [])
+
+
+def test_unquoted_labels_keep_their_text(tmp_path: Path) -> None:
+    nodes = plan_nodes(tmp_path, "- {}\n- {role: worker, labels: {release: 1.10, rack: 010, on: yes, empty: null}}")
+    assert nodes[1].labels == {"release": "1.10", "rack": "010", "on": "yes", "empty": ""}
+
+
 def test_paths_lead_above_the_target_of_a_symbolic_link(tmp_path: Path) -> None:
     (tmp_path / "home/project").mkdir(parents=True)
     (tmp_path / "link").symlink_to("home/project")
