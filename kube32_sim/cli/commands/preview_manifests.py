@@ -46,7 +46,11 @@ async def read_input(parsed: argparse.Namespace) -> tuple[ClusterState, list[Man
         parsed.namespace = parsed.namespace or access.namespace or DEFAULT_NAMESPACE
         manifests = read_manifests(parsed.filename, parsed.namespace)
         state = await read_cluster(
-            access, manifests, displaces_pods=bool(parsed.drain or parsed.survive), strict=parsed.strict
+            access,
+            manifests,
+            displaces_pods=bool(parsed.drain or parsed.survive),
+            strict=parsed.strict,
+            has_profile=bool(parsed.profile),
         )
     if parsed.board_file is not None:
         state = add_board_types(state, parsed.board_file)

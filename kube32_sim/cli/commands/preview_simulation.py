@@ -26,7 +26,7 @@ from kube32_sim.cluster.preview import PreviewControlPlane
 from kube32_sim.features.preview.accounting.control_plane_hosts import ControlPlaneHosts
 from kube32_sim.features.preview.cluster_copy.change_log import without_node
 from kube32_sim.features.preview.cluster_copy.opening import open_copy, reopen_copy
-from kube32_sim.features.preview.cluster_copy.pod_roles import is_waiting_for_room
+from kube32_sim.features.preview.cluster_copy.pod_roles import needs_place
 from kube32_sim.features.preview.cluster_copy.running import MAX_PODS, ClusterCopy
 from kube32_sim.features.preview.output import capacity
 from kube32_sim.features.preview.output.explanation import render as render_explanation
@@ -251,24 +251,20 @@ def _find_placement(text: str, placements: Sequence[Placement], default_namespac
     raise PreviewError(f"--explain: no pod {text} in the manifests (new pods: {format_names(names) or 'none'})")
 
 
-def _needs_place(pod: JsonObject) -> bool:
-    return is_waiting_for_room(pod) or not (pod["spec"].get("nodeName") or is_finished(pod))
-
-
 def _find_pending_pod(text: str, cluster: ClusterCopy, default_namespace: str) -> Placement:
     """Find a Pending pod of the cluster, and return what has become of it in the copy."""
     key = "/".join(_parse_pod_name(text, default_namespace))
     pods = {get_namespaced_name(pod): pod for pod in cluster.state.pods}
     pod = pods.get(key)
     if pod is None:
-        pending = [name for name, other in pods.items() if _needs_place(other)]
+        pending = [name for name, other in pods.items() if needs_place(other)]
         raise PreviewError(
             f"--explain: no pod {key} in the cluster "
             f"(Pending pods: {format_names(pending) or 'none'}); to explain a pod from a manifest, add -f FILE"
         )
     if is_finished(pod):
         raise PreviewError(f"--explain: pod {key} has finished, so it will not be scheduled")
-    if not _needs_place(pod):
+    if not needs_place(pod):
         raise PreviewError(f"--explain: pod {key} is already bound to node {pod['spec']['nodeName']}")
     candidate = CandidatePod(without_node(pod), source=f"pod {key}")
     stored = cluster.store.get(PODS, key)

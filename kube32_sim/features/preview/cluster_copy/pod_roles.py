@@ -65,6 +65,11 @@ def is_waiting_for_room(pod: JsonObject) -> bool:
     return not is_finished(pod) and not reasons.isdisjoint((INSUFFICIENT_MEMORY, BUS_IN_USE))
 
 
+def needs_place(pod: JsonObject) -> bool:
+    """Return whether a pod waits for a node, or for room on its board."""
+    return is_waiting_for_room(pod) or not (pod["spec"].get("nodeName") or is_finished(pod))
+
+
 def is_refused_by_kubelet(pod: JsonObject) -> bool:
     """Return whether the kubelet of a bound pod has rejected or evicted it, or makes it wait for room."""
     return bool(pod["status"].get("reason")) or is_waiting_for_room(pod)

@@ -37,6 +37,7 @@ from kube32_sim.features.preview.cluster_copy.change_log import (
 from kube32_sim.features.preview.cluster_copy.control_plane import ControlPlaneFactory, ControlPlaneSpec
 from kube32_sim.features.preview.cluster_copy.loading import StateLoader, find_start_time, is_indexed_pod
 from kube32_sim.features.preview.cluster_copy.scope import RunScope
+from kube32_sim.features.preview.results import Workload
 from kube32_sim.features.preview.scheduling.profiles import choose_preview_profile
 from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS
 from kube32_sim.features.preview.source.state import ClusterState
@@ -105,7 +106,7 @@ class _PodHook(KindHook):
     def prepare(self, write: Write) -> None:
         # Skip the computation of `managedFields`. No answer depends on them, and they slow down every write of the pod.
         write.managed = True
-        if write.old is not None:
+        if write.old is not None or self._cluster.scope.watched_job:
             return
         experiment = self._cluster.experiment
         if len(experiment.log.created) >= self._cluster.max_pods:
@@ -243,12 +244,18 @@ class ClusterCopy:
 
     @asynccontextmanager
     async def trial(
-        self, failed_nodes: Collection[str] = (), *, watched_pods: Collection[str] = (), keep_warnings: bool = False
+        self,
+        failed_nodes: Collection[str] = (),
+        *,
+        watched_pods: Collection[str] = (),
+        watched_job: Workload | None = None,
+        without_pods: Collection[str] = (),
+        keep_warnings: bool = False,
     ) -> AsyncIterator[Experiment]:
         """Run an experiment, and then restore the objects and the scheduler's state. Trials can be nested.
 
-        See `RunScope` for the arguments. The watched pods start again from the beginning, in their order. The trial's
-        warnings are discarded with it, unless `keep_warnings` is set.
+        See `RunScope` for the arguments. The watched pods start again from the beginning, in their order, and
+        `without_pods` are gone by then. The trial's warnings are discarded with it, unless `keep_warnings` is set.
         """
         await self._stop()
         log = ChangeLog(self.store, self.scheduler.algorithm)
@@ -258,10 +265,12 @@ class ClusterCopy:
         down_nodes = set(self.loaded.down_nodes)
         once_available = set(self.backends.once_available)
         outer = self.scope
-        self.scope = replace(outer, failed_nodes=failed_nodes, watched_pods=watched_pods)
+        self.scope = replace(outer, failed_nodes=failed_nodes, watched_pods=watched_pods, watched_job=watched_job)
         self._experiments.append(experiment)
         experiment.outages.update(self.backends.list_confined_to(failed_nodes))
         with self.scheduler.checkpoint():
+            for key in without_pods:
+                await self.store.delete(PODS, key, lambda current: None)
             for key in watched_pods:
                 if (stored := self.store.get(PODS, key)) is not None:
                     pod = stored.copy()

@@ -66,7 +66,8 @@ class RunScope:
         planned_kinds: The kinds of the manifests that may be applied.
         hooks: The workloads whose pods run to completion.
         failed_nodes: The nodes whose kubelets are silent, as if their machines had lost power.
-        watched_pods: The keys of the pods that run their scripts. If there are any, nothing else runs.
+        watched_pods: The keys of the pods that run their scripts. If there are any, no other pod changes.
+        watched_job: A Job whose further pods are watched too. Without one, no controller runs while pods are watched.
     """
 
     store: Store
@@ -75,9 +76,10 @@ class RunScope:
     hooks: set[Workload]
     failed_nodes: Collection[str] = ()
     watched_pods: Collection[str] = ()
+    watched_job: Workload | None = None
 
     def runs_controller(self, controller: str) -> bool:
-        if self.watched_pods or controller in _OMITTED_CONTROLLERS:
+        if (self.watched_pods and not self.watched_job) or controller in _OMITTED_CONTROLLERS:
             return False
         return controller != "node-lifecycle" or bool(self.failed_nodes)
 
@@ -145,6 +147,8 @@ class RunScope:
 
     def is_frozen(self, pod: JsonObject) -> bool:
         """Return whether kubelets must leave a pod as it is."""
+        if self.watched_job:
+            return find_workload(self.store, pod) != self.watched_job
         if self.watched_pods:
             return get_namespaced_name(pod) not in self.watched_pods or _keeps_failing(pod)
         if is_terminating(pod):

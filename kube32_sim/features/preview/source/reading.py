@@ -150,7 +150,12 @@ def iter_cluster_wide_lists() -> Iterator[tuple[ListRequest, Resource]]:
 
 
 async def read_cluster(
-    access: Access, manifests: Sequence[Manifest] = (), *, displaces_pods: bool = False, strict: bool = False
+    access: Access,
+    manifests: Sequence[Manifest] = (),
+    *,
+    displaces_pods: bool = False,
+    strict: bool = False,
+    has_profile: bool = False,
 ) -> ClusterState:
     """Read what previewing `manifests` needs from an API server. Nodes and pods have the same resourceVersion.
 
@@ -158,6 +163,7 @@ async def read_cluster(
 
     `displaces_pods` means that the question takes nodes away, so that any existing pod may have to be replaced.
     `strict` means that the preview is strict even if the server is not.
+    `has_profile` means that the user has chosen a profile, so that a simulator's settings may be unreadable.
     """
     from kube32_sim.client.http import HttpClient
 
@@ -177,7 +183,7 @@ async def read_cluster(
             requests = _plan_replacement_lists(pods.items, builder.objects) if displaces_pods else []
             for request in (*requests, *plan_extra_lists(manifests, builder.list_policies())):
                 await _discover_and_list(client, builder, request)
-            clock = await _read_clock(client, versions)
+            clock = await _read_clock(client, versions, has_profile=has_profile)
             options = read_options(clock)
             # Strict kubelets check each pod's WebAssembly module, which is stored in a Blob.
             if strict or options.get("strict"):
@@ -213,14 +219,20 @@ async def _discover_groups(client: HttpClient) -> dict[str, list[str]]:
     return {group["name"]: [item["version"] for item in group["versions"]] for group in groups}
 
 
-async def _read_clock(client: HttpClient, versions: Mapping[str, Sequence[str]]) -> JsonObject:
+async def _read_clock(client: HttpClient, versions: Mapping[str, Sequence[str]], *, has_profile: bool) -> JsonObject:
     """Return a simulator's Clock, or an empty object if the server has none or the user may not read it.
 
-    Raises ApiError for any other failure if the server may be a simulator, whose settings decide the answer.
+    A simulator's settings decide the answer. So this raises PreviewError if they are forbidden and the user has not
+    chosen a profile instead, and ApiError if they cannot be read for another reason.
     """
     try:
         return await client.get(CLOCKS, "", "cluster")
     except ApiError as error:
+        if error.code == 403 and sim.GROUP in versions and not has_profile:
+            raise PreviewError(
+                f"cannot read the simulator's settings: {error.message}; pass the --profile that the simulator has, "
+                "and its --firmware and --strict if it has them"
+            ) from error
         may_be_simulator = not versions or sim.GROUP in versions
         if may_be_simulator and error.code not in (403, 404):
             raise

@@ -9,7 +9,7 @@ from kube32_sim import Cluster
 from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apis.core.pod.state import is_ready
 from kube32_sim.testing import Kube32
-from tests.integration.features.preview.exports import write_export
+from tests.integration.features.preview.exports import workload, write_export
 from tests.integration.features.preview.helpers import HOSTNAME, named, status_of
 from tests.support.objects import container, deployment_manifest, manifest, named_pod, pod_template, with_metadata
 
@@ -134,6 +134,22 @@ def test_check_of_containers_starts_the_pods_in_the_order_of_the_file(preview):
     manifests = [
         named_pod(name, containers=[container(resources={"limits": {"memory": "8Ki", **claim}})])
         for name, claim in claims.items()
+    ]
+    with run_cluster(ONE_BOARD) as cluster:
+        result = preview(cluster, manifests)
+        apply(cluster, *manifests)
+        assert list_unready(cluster) == []
+    assert result.exit_code == 0
+
+
+def claiming(claim):
+    return [container(resources={"limits": {"memory": "8Ki", **claim}})]
+
+
+def test_check_of_containers_does_not_give_a_named_pin_to_a_replica_that_it_skips(preview):
+    manifests = [
+        workload("any", 2, containers=claiming({"esp32.io/gpio": "3"})),
+        named_pod("led", containers=claiming({"esp32.io/gpio-4": "1"})),
     ]
     with run_cluster(ONE_BOARD) as cluster:
         result = preview(cluster, manifests)

@@ -4,7 +4,7 @@ import pytest
 
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.kubelet.node import addresses
-from tests.integration.features.preview.exports import job, shell
+from tests.integration.features.preview.exports import job, shell, updated, write_export
 from tests.integration.features.preview.helpers import machine, named, nodes_of, status_of, web
 from tests.support import objects
 from tests.support.objects import named_pod
@@ -35,9 +35,35 @@ def test_hook_that_succeeds_on_a_retry_is_not_reported(preview_files):
     assert preview_files([*MACHINES, flaky], [job("migrate", "pre-install", containers=shell("true"))]).exit_code == 0
 
 
-def test_failing_job_is_warned_about(passing_preview):
-    err = passing_preview(MACHINES, [job("migrate", containers=shell("sleep 200; false"))])
-    assert 'Warning: Job/migrate: container "c" would exit with code 1' in err
+@pytest.mark.parametrize("restart_policy", ["Never", "OnFailure"])
+@pytest.mark.parametrize("limit", [6, 1000])
+def test_job_whose_every_attempt_fails_is_a_no(failing_preview, restart_policy, limit):
+    migrate = job("migrate", containers=shell("sleep 200; false"), restartPolicy=restart_policy)
+    err = failing_preview(MACHINES, [updated(migrate, "spec", backoffLimit=limit)])
+    assert 'Job/migrate: container "c" would exit with code 1' in err
+    assert "no retry would save the Job" in err
+
+
+@pytest.mark.parametrize("nodes", ["linux=1", "esp32=1"])
+@pytest.mark.parametrize(("limit", "exit_code"), [(5, 1), (6, 0)])
+def test_job_needs_a_backoff_limit_that_allows_its_successful_attempt(run_cli, tmp_path, nodes, limit, exit_code):
+    flaky = behavior(*[{"exitCode": 1}] * 6, {"exitCode": 0})
+    app = write_export(tmp_path / "app.json", [flaky, updated(job("migrate"), "spec", backoffLimit=limit)])
+    result = run_cli("preview", "--nodes", nodes, "-f", app)
+    assert result.exit_code == exit_code
+    assert 'Job/migrate: container "c" would exit with code 1' in result.stderr
+
+
+def test_job_whose_script_succeeds_after_a_restart_is_a_yes(passing_preview):
+    mount = {"name": "state", "mountPath": "/state"}
+    containers = shell("test -e /state/tried || { touch /state/tried; exit 1; }", volumeMounts=[mount])
+    volumes = [{"name": "state", "emptyDir": {}}]
+    passing_preview(MACHINES, [job("migrate", containers=containers, volumes=volumes, restartPolicy="OnFailure")])
+
+
+def test_job_may_call_a_service_of_the_manifests(passing_preview):
+    service = named("v1", "Service", "web", spec={"selector": {"app": "web"}, "ports": [{"port": 80}]})
+    passing_preview(MACHINES, [web(1), service, job("check", containers=shell("wget -q -O- http://web"))])
 
 
 def test_equal_standalone_pods_share_one_run_and_its_result(failing_preview, monkeypatch):

@@ -30,7 +30,7 @@ def preview(cluster, run_cli, tmp_path):
         json.dumps(pod_manifest({"envFrom": [{"configMapRef": {"name": "settings", "optional": True}}]})),
         encoding="utf-8",
     )
-    return lambda: run_cli("preview", "--server", cluster.url, "-f", path)
+    return lambda *options: run_cli("preview", "--server", cluster.url, "-f", path, *options)
 
 
 @pytest.fixture
@@ -89,3 +89,11 @@ def test_forbidden_list_is_only_a_warning(preview, fail_requests):
     result = preview()
     assert result.exit_code == 0
     assert "resourcequotas cannot be read" in result.stderr
+
+
+@pytest.mark.parametrize(("options", "message"), [([], "pass the --profile"), (["--profile=kubernetes"], "quota")])
+def test_forbidden_settings_of_a_simulator_require_a_profile(preview, fail_requests, options, message):
+    fail_requests(403, "/apis/sim.kube32.io/v1alpha1/clocks/cluster")
+    result = preview(*options)
+    assert result.exit_code == 1
+    assert message in result.stderr

@@ -129,3 +129,15 @@ def test_explain_finds_a_request_with_which_all_replicas_fit(run_cli, tmp_path):
     assert ready == {"web": 7}
     assert changes["board"]["helped"] == 1
     assert changes["board"]["stillPending"] == 4
+
+
+def test_explain_counts_the_waiting_replicas_in_an_export_of_pods(preview_files):
+    with Scenario(
+        STRICT, WORKERS[:1], [build_workload("Deployment", "web", "100Ki", 3, WASM_IMAGE)], []
+    ).start() as fleet:
+        export = [*fleet.list("nodes"), *fleet.list("pods")]
+        (waiting,) = list_waiting_pods(fleet)
+    changes = status_of(preview_files(export, [], "--strict", "--explain", waiting))["changes"]
+    (board,) = (change for change in changes if change["kind"] == "board")
+    assert board["helped"] == 1
+    assert board["stillPending"] == 1

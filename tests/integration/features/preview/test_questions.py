@@ -381,3 +381,9 @@ def test_nodes_needed_warns_only_about_the_cluster_with_the_new_nodes(preview_fi
     assert result.exit_code == 0
     assert status_of(result)["nodesNeeded"]["total"] == 1
     assert "no new node" not in result.stderr
+
+
+@pytest.mark.parametrize(("name", "exit_code"), [("web", 0), ("web-legacy", 1)])
+def test_errors_of_a_controller_count_only_for_its_own_workload(preview_simulator, name, exit_code):
+    legacy = workload("web-legacy", serviceAccountName="missing")
+    assert preview_simulator([legacy], [legacy if name == "web-legacy" else web(1)]).exit_code == exit_code

@@ -10,26 +10,30 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import chain
 from typing import NamedTuple
 
-from kube32_sim.apimachinery.group_resources import NODES, PODS
+from kube32_sim.apimachinery.group_resources import JOBS, NODES, PODS
 from kube32_sim.apimachinery.meta import get_namespaced_name, get_nested
 from kube32_sim.apimachinery.output.terminal import format_names
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration
-from kube32_sim.apis.core.pod.state import is_ready, list_container_statuses
+from kube32_sim.apis.core.pod.state import is_active, is_ready, list_container_statuses
 from kube32_sim.apis.sim.annotations import is_job_or_hook_pod
 from kube32_sim.apis.sim.container_behaviors import matches_node, parse_container_behavior
 from kube32_sim.client import CONTAINER_BEHAVIORS
-from kube32_sim.features.preview.cluster_copy.change_log import find_workload
+from kube32_sim.features.boards.hints import uses_hardware
+from kube32_sim.features.preview.cluster_copy.change_log import find_workload, list_workload_pods
 from kube32_sim.features.preview.cluster_copy.gaps import MAX_RESTARTS
 from kube32_sim.features.preview.cluster_copy.pod_roles import describe_startup_problem, fingerprint_pod
-from kube32_sim.features.preview.cluster_copy.running import STARTUP_PERIOD, ClusterCopy
+from kube32_sim.features.preview.cluster_copy.running import MAX_JOB_BACKOFF, STARTUP_PERIOD, ClusterCopy
 from kube32_sim.features.preview.results import Workload
 from kube32_sim.features.preview.source.references import iter_references
 from kube32_sim.features.preview.warnings import Kind
+from kube32_sim.kubelet.state.rejection import CAPABILITY_FAILURE
 from kube32_sim.storage.objects import StoredObject
 
 # A preview runs the scripts of at most this many pods of each workload, and warns about the ones that it skips.
 MAX_WATCHED_PODS = 32
+# A Job without any success after this many attempts per pod counts as failing, even if it may try more often.
+_MAX_JOB_ATTEMPTS = 16
 _HANDLERS = ("startupProbe", "readinessProbe", "livenessProbe", "lifecycle.postStart")
 # Matches a word of a command that names a shell or a script file.
 _SHELL_WORD = re.compile(r"(^|/)(ba|da|a)?sh$|\.sh$")
@@ -77,7 +81,12 @@ async def find_container_problems(cluster: ClusterCopy, pods: Iterable[JsonObjec
     if not watched:
         return []
 
-    async with cluster.trial(watched_pods=dict.fromkeys(chain.from_iterable(watched.values()))):
+    keys_to_watch = dict.fromkeys(chain.from_iterable(watched.values()))
+    # A board does not report which pins it gave to a pod that claims them by count. So a pod that kept running could
+    # get the pin that a restarted one claims by name.
+    new_pods = chain.from_iterable(by_workload.values())
+    in_the_way = [pod for pod in new_pods if pod.key not in keys_to_watch and uses_hardware(pod.get_object()["spec"])]
+    async with cluster.trial(watched_pods=keys_to_watch, without_pods=[pod.key for pod in in_the_way]):
         await cluster.clock.advance(STARTUP_PERIOD)
         for workload, keys in watched.items():
             found = _collect_problems(cluster, workload, keys)
@@ -88,10 +97,44 @@ async def find_container_problems(cluster: ClusterCopy, pods: Iterable[JsonObjec
 async def check_containers(cluster: ClusterCopy, pods: Iterable[JsonObject]) -> list[str]:
     """Return the fatal problems that `find_container_problems` finds, and warn about the others."""
     problems = await find_container_problems(cluster, pods)
-    for problem in problems:
-        if not problem.is_fatal:
-            cluster.warnings.add(Kind.POD_FAILED, problem.workload.display_name, problem=problem.text)
-    return [f"{problem.workload.display_name}: {problem.text}" for problem in problems if problem.is_fatal]
+    jobs = {item.workload for item in problems if item.workload.kind == "Job"} - cluster.scope.hooks
+    failing_jobs = [job for job in sorted(jobs) if await _would_job_fail(cluster, job)]
+    failures = []
+    for workload, text, is_fatal in problems:
+        if is_fatal:
+            failures.append(f"{workload.display_name}: {text}")
+        elif workload in failing_jobs:
+            failures.append(f"{workload.display_name}: {text}, and no retry would save the Job")
+        else:
+            cluster.warnings.add(Kind.POD_FAILED, workload.display_name, problem=text)
+    return failures
+
+
+async def _would_job_fail(cluster: ClusterCopy, workload: Workload) -> bool:
+    """Run a Job with its scripts and its retries, and return whether it fails or never gets a successful attempt."""
+    store = cluster.store
+    job = store.get(JOBS, f"{workload.namespace}/{workload.name}")
+    if job is None:
+        return False
+
+    def find_verdict() -> bool | None:
+        """Return whether the Job fails, or None if that is still open."""
+        current = store.get_by_uid(job.uid) or job
+        status = current.get_object().get("status") or {}
+        if any(item["type"] in ("FailureTarget", "Failed") for item in status.get("conditions") or ()):
+            return True
+        pods = [pod.get_object()["status"] for pod in list_workload_pods(store, current)]
+        restarts = sum(item.get("restartCount", 0) for pod in pods for item in list_container_statuses(pod))
+        failures = restarts + cluster.experiment.failed_pods[job.uid]
+        if failures >= _MAX_JOB_ATTEMPTS * len(watched) or not cluster.experiment.is_settled:
+            return not status.get("succeeded")
+        # The indexes of a Job can have different results, so the success of one proves nothing.
+        return False if status.get("succeeded") and "completedIndexes" not in status else None
+
+    watched = [pod.key for pod in list_workload_pods(store, job) if is_active(pod.get_object())]
+    async with cluster.trial(watched_pods=watched, watched_job=workload):
+        await cluster.settle(MAX_JOB_BACKOFF, until=lambda: find_verdict() is not None)
+        return bool(find_verdict())
 
 
 async def check_replacements(cluster: ClusterCopy, pods: Iterable[JsonObject]) -> None:
@@ -200,8 +243,11 @@ def _iter_problems(workload: Workload, pod: JsonObject, warning: str, *, is_hook
     # container keeps running.
     if status.get("phase") == "Succeeded" or status.get("reason") == "DeadlineExceeded":
         return
-    # A pod that runs to completion, such as a Job's, holds up a release only if it is a hook. Otherwise, neither
-    # kubectl nor Helm waits for its result.
+    # A board reports its refusal as an exit of the container, which has never run.
+    if status.get("reason") == CAPABILITY_FAILURE:
+        yield ContainerProblem(workload, f"its board would refuse a pod: {status.get('message')}", is_fatal=True)
+        return
+    # A pod that runs to completion holds up a release only if it is a hook. A Job may still succeed on a retry.
     is_awaited = is_hook or pod["spec"].get("restartPolicy", "Always") == "Always"
     period = format_duration(STARTUP_PERIOD)
     has_exited = False

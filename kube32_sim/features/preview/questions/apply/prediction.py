@@ -3,6 +3,8 @@
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
+from kube32_controllers.common.util.pod_control import WorkloadKey
+
 from kube32_sim.apimachinery.group_resources import CRD_KIND, PODS
 from kube32_sim.apimachinery.meta import get_conditions, get_namespaced_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
@@ -11,7 +13,7 @@ from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.accounting.audit import Audit
 from kube32_sim.features.preview.accounting.census import take_census
 from kube32_sim.features.preview.accounting.services import iter_service_failures
-from kube32_sim.features.preview.cluster_copy.change_log import find_workload, list_workload_pods
+from kube32_sim.features.preview.cluster_copy.change_log import find_owner_workload, find_workload, list_workload_pods
 from kube32_sim.features.preview.cluster_copy.loading import remove_deadline
 from kube32_sim.features.preview.cluster_copy.opening import reopen_copy
 from kube32_sim.features.preview.cluster_copy.retries import postpone_retries
@@ -42,11 +44,13 @@ from kube32_sim.features.preview.questions.pod_order import (
     list_order_dependent_workloads,
 )
 from kube32_sim.features.preview.results import Placement, Prediction, PreviewError, Workload, WorkloadOutcome
-from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS
+from kube32_sim.features.preview.source.decoding import RESOURCE_TYPES
+from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS, WORKLOAD_KINDS
 from kube32_sim.features.preview.warnings import Kind
 from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
 from kube32_sim.storage.objects import StoredObject
 
+_KINDS_BY_CONTROLLER = {kind.lower(): kind for kind in WORKLOAD_KINDS}
 _QUOTA_DELAY_MESSAGE = (
     "exceeds a quota until other pods are gone; a real controller retries with a growing delay, so the rollout may "
     "stall for many minutes; raise the quota"
@@ -256,7 +260,7 @@ class Application:
             failures.append("the change would not finish")
         # A controller that keeps failing may not have created all its pods, so the placements could wrongly look
         # complete. If a pod is already reported as not placed, its message gives the cause.
-        controller_errors = list(_iter_controller_errors(cluster, workloads.values(), self._earlier_errors))
+        controller_errors = list(_iter_controller_errors(cluster, workloads, self._earlier_errors))
         are_all_placed = all(placement.node for placement in placements)
         if are_all_placed:
             failures += controller_errors
@@ -330,13 +334,24 @@ def _iter_workloads_of_deleted_pods(cluster: ClusterCopy) -> Iterator[Workload]:
 
 
 def _iter_controller_errors(
-    cluster: ClusterCopy, workloads: Iterable[Manifest], earlier: Collection[tuple[str, str]]
+    cluster: ClusterCopy, workloads: Collection[Workload], earlier: Collection[tuple[str, str]]
 ) -> Iterator[str]:
     """Describe the errors that are new or that concern the applied workloads."""
-    names = tuple(f"{manifest.namespace}/{manifest.name}" for manifest in workloads)
     for (controller, key), message in cluster.list_controller_errors().items():
-        if (controller, key) not in earlier or key.startswith(names):
+        if (controller, key) not in earlier or _find_reconciled_workload(cluster, controller, key) in workloads:
             yield f"the {controller} controller would keep failing on {key}: {message}"
+
+
+def _find_reconciled_workload(cluster: ClusterCopy, controller: str, key: str) -> Workload | None:
+    """Return the workload to which the object with a controller's `key` belongs, if it belongs to one."""
+    target = WorkloadKey.parse(key)
+    kind = _KINDS_BY_CONTROLLER.get(controller, "Pod")
+    obj = cluster.registry.lookup.get(RESOURCE_TYPES[kind].group_resource, target.namespace, target.name)
+    if obj is None:
+        return None
+    if kind == "Pod":
+        return find_workload(cluster.store, obj)
+    return find_owner_workload(cluster.store, target.namespace, {"kind": kind, **obj["metadata"]})
 
 
 def _find_existing_workloads(

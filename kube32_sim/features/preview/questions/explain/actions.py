@@ -16,10 +16,10 @@ from kube32_sim.apis.core.quota_usage import compute_scoped_usage
 from kube32_sim.client import PODS as POD_RESOURCE
 from kube32_sim.client import PRIORITY_CLASSES
 from kube32_sim.client.manifests import Manifest
-from kube32_sim.features.preview.cluster_copy.change_log import find_workload, list_workload_pods
+from kube32_sim.features.preview.cluster_copy.change_log import find_workload, list_workload_pods, without_node
 from kube32_sim.features.preview.cluster_copy.new_nodes import ArrivalOrder, add_nodes, schedule_by_size
 from kube32_sim.features.preview.cluster_copy.pod_moves import move_pods
-from kube32_sim.features.preview.cluster_copy.pod_roles import honors_deletion_cost, is_waiting_for_room
+from kube32_sim.features.preview.cluster_copy.pod_roles import honors_deletion_cost, needs_place
 from kube32_sim.features.preview.cluster_copy.retries import retry_failed_daemons
 from kube32_sim.features.preview.cluster_copy.running import MAX_JOB_BACKOFF, ClusterCopy
 from kube32_sim.features.preview.cluster_copy.stand_ins import build_twin
@@ -49,6 +49,18 @@ def get_owner(cluster: ClusterCopy, workload: Workload) -> StoredObject | None:
     if workload.kind not in WORKLOAD_KINDS:
         return None
     return cluster.store.get(SCHEDULING_KINDS[workload.kind], f"{workload.namespace}/{workload.name}")
+
+
+def list_replicas(cluster: ClusterCopy, workload: Workload) -> list[JsonObject]:
+    """Return the pods of a workload that are not being deleted, even if the copy lacks the workload's own object."""
+    store = cluster.store
+    if owner := get_owner(cluster, workload):
+        return [pod.get_object() for pod in list_workload_pods(store, owner) if not pod.deleting]
+    # Search the JSON for the name first, to avoid decoding every pod of the namespace.
+    named = (pod for pod in store.list(PODS, workload.namespace) if workload.name.encode() in pod.raw)
+    return [
+        pod.get_object() for pod in named if not pod.deleting and find_workload(store, pod.get_object()) == workload
+    ]
 
 
 async def make_changes(
@@ -100,7 +112,9 @@ async def make_changes(
         elif owner := get_owner(cluster, workload):
             await _update_workload(cluster, workload, owner, changes)
         else:
-            await _replace_pod(cluster, pod, changes)
+            others = [item for item in list_replicas(cluster, workload) if get_name(item) != get_name(pod)]
+            for replica in (pod, *map(without_node, filter(needs_place, others))):
+                await _replace_pod(cluster, replica, changes)
     await cluster.settle()
     await retry_failed_daemons(cluster)
     await move_pods(cluster, (change.moved_pod for change in changes if change.moved_pod))
@@ -138,7 +152,7 @@ async def _update_workload(
     # The other controllers do not replace a pending pod when its template changes.
     if workload.kind not in ("Deployment", "DaemonSet"):
         for pod in list_workload_pods(cluster.store, owner):
-            if not pod.get_field_value("spec.nodeName") or is_waiting_for_room(pod.get_object()):
+            if needs_place(pod.get_object()):
                 await cluster.client.delete(POD_RESOURCE, pod.namespace, pod.name)
 
 

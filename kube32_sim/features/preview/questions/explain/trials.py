@@ -26,7 +26,12 @@ from kube32_sim.features.preview.cluster_copy.waiting_pods import list_contested
 from kube32_sim.features.preview.questions.apply.pace import DEFAULT_PACE, Pace, list_retry_paces
 from kube32_sim.features.preview.questions.apply.placements import PlacementReporter, count_desired_pods
 from kube32_sim.features.preview.questions.apply.prediction import list_other_paces, predict
-from kube32_sim.features.preview.questions.explain.actions import InapplicableChangeError, get_owner, make_changes
+from kube32_sim.features.preview.questions.explain.actions import (
+    InapplicableChangeError,
+    get_owner,
+    list_replicas,
+    make_changes,
+)
 from kube32_sim.features.preview.questions.explain.pod_changes import ProposedChange
 from kube32_sim.features.preview.results import Placement, Prediction, Workload
 from kube32_sim.features.preview.warnings import Kind
@@ -82,6 +87,8 @@ class SuggestionTrials:
         self._pod = pod
         self._manifests = manifests
         self._workload = find_workload(explained.store, pod)
+        # Without the workload's object, as in an export of pods, only its pods tell how many it wants.
+        self._known_replicas = max(1, sum(map(is_active, self._list_replicas(explained))))
         self.missing = self._count_missing_pods(explained)
         self._failing = Counter(item.pod.workload for item in prediction.placements if not item.would_run)
         self._problems = _list_other_problems(prediction).union(prediction.implied_failures)
@@ -256,15 +263,11 @@ class SuggestionTrials:
         return self._cluster.store.get(PODS, get_namespaced_name(pod)) is not None
 
     def _list_replicas(self, cluster: ClusterCopy) -> list[JsonObject]:
-        """Return the pods of the workload, or else the pod itself if it exists."""
-        owner = get_owner(cluster, self._workload) or cluster.store.get(PODS, get_namespaced_name(self._pod))
-        return (
-            [pod.get_object() for pod in list_workload_pods(cluster.store, owner) if not pod.deleting] if owner else []
-        )
+        return list_replicas(cluster, self._workload)
 
     def _count_missing_pods(self, cluster: ClusterCopy) -> int:
         owner = get_owner(cluster, self._workload)
-        desired = count_desired_pods(self._workload.kind, owner.get_object()) if owner else 1
+        desired = count_desired_pods(self._workload.kind, owner.get_object()) if owner else self._known_replicas
         replicas = self._list_replicas(cluster)
         # During a rollout, old pods can make up the desired number while the new ones wait.
         waiting = sum(is_active(pod) and not _runs(pod) for pod in replicas)
