@@ -225,6 +225,8 @@ def _select_attempt(pod: JsonObject, container: str, previous: bool) -> tuple[in
     if last is not None:
         # The restart count rises only when the next attempt starts.
         return (restarts if current is None else restarts - 1), last
+    if restarts and "terminated" in state:  # A board reports no `lastState` for a finished container.
+        return restarts - 1, {}
     if not status and is_finished(pod):  # The kubelet has rejected the pod.
         raise errors.bad_request(f"{subject} is not available")
     if previous:

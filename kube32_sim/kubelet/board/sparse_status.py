@@ -64,7 +64,7 @@ def _trim_container(full: JsonObject) -> JsonObject:
     if ended := get_nested(full, "state.terminated"):
         del status["image"]
         status["state"] = {"terminated": _omit(ended, ("startedAt", "containerID"))}
-    if last := get_nested(full, "lastState.terminated"):
+    elif last := get_nested(full, "lastState.terminated"):
         status["lastState"] = {"terminated": _omit(last, ("containerID",))}
     return status
 

@@ -72,6 +72,19 @@ def test_finished_pod(board):
     assert "startTime" in pod["status"]
 
 
+def test_pod_that_finishes_after_a_restart_has_no_last_state_but_a_previous_log(board):
+    board.set_behavior(duration="20s", exit_code=0, log="working\n")
+    run(board, echo_pod(restartPolicy="OnFailure"))
+    board.fault("pod/p", "crash")
+    board.advance("15s")
+    assert "lastState" in board.get("pod/p")["status"]["containerStatuses"][0]
+    board.advance("1m")
+    [container] = board.get("pod/p")["status"]["containerStatuses"]
+    assert container["restartCount"] == 1
+    assert set(container) == {"name", "ready", "restartCount", "started", "state"}
+    assert board.logs("pod/p", previous=True) == "working\n"
+
+
 def test_pod_that_waits_for_its_restart(board):
     board.set_behavior(exit_code=1)
     pod = run(board, echo_pod())
