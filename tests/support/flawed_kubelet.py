@@ -5,6 +5,7 @@ it renews with PATCH. It watches its pods, replaces their status with PUT, and r
 does. A test that calls `sync` makes it poll instead.
 """
 
+import hashlib
 import json
 import sys
 import threading
@@ -30,6 +31,8 @@ class Kubelet:
         self.flaw = flaw
         self.running = set()
         self.ever_started = set()
+        self.firmware = {"sha256": "0" * 64, "state": "Confirmed"}
+        self.image = (None, b"")  # the digest and the bytes of the download in progress
 
     def send(self, method, path, body=None, tolerate=()):
         waits_forever = self.flaw == "no-timeout" or "watch" in path
@@ -70,15 +73,42 @@ class Kubelet:
             self.send("PATCH", "/api/v1/nodes/shelf/status", {"status": {"conditions": READY}})
 
     def update_firmware(self, target):
-        report = {"sha256": "0" * 64, "state": "Confirmed"}
-        if target and self.flaw == "rejects-image":
-            report["failed"] = target
-        elif target and self.flaw != "ignores-image":
-            length = 1024 if self.flaw == "reads-one-range" else 65536
-            self.send("GET", f"/apis/kube32.io/v1/firmware/image?sha256={target}&offset=0&length={length}").read()
-            report = {"sha256": target, "state": "confirmed" if self.flaw == "never-confirms" else "Confirmed"}
+        if target not in (None, self.firmware["sha256"], self.firmware.get("failed")) and self.flaw != "ignores-image":
+            self.install(target)
+        self.report_firmware(self.firmware)
+
+    def report_firmware(self, report):
         annotations = {f"kube32.io/firmware-{key}": value for key, value in report.items()}
         self.send("PATCH", "/api/v1/nodes/shelf", {"metadata": {"annotations": annotations}})
+
+    def install(self, target):
+        if self.flaw == "reports-before-checking":
+            self.report_firmware({"sha256": target, "state": "Verifying"})
+        image = self.download(target)
+        if image is None:
+            return
+        is_intact = hashlib.sha256(image).hexdigest() == target and self.flaw != "rejects-image"
+        if is_intact or self.flaw in ("skips-digest", "trusts-one-range", "trusts-server"):
+            self.firmware = {"sha256": target, "state": "confirmed" if self.flaw == "never-confirms" else "Confirmed"}
+        elif self.flaw != "retries-image":
+            self.firmware["failed"] = target
+
+    def download(self, target):
+        """Return the image, or None if the next heartbeat is to fetch more of it."""
+        if self.flaw == "trusts-server":
+            return b""
+        path = f"/apis/kube32.io/v1/firmware/image?sha256={target}"
+        size = json.load(self.send("GET", "/apis/kube32.io/v1/firmware"))["status"]["size"]
+        if self.flaw in ("trusts-one-range", "checks-one-range", "waits-after-one-range"):
+            image = self.send("GET", f"{path}&offset=0&length={size}").read()
+            return None if self.flaw == "waits-after-one-range" else image
+        image = self.image[1] if self.image[0] == target else b""
+        while len(image) < size:
+            image += self.send("GET", f"{path}&offset={len(image)}&length=32768").read()
+            if self.flaw == "downloads-slowly" and len(image) < size:
+                self.image = (target, image)
+                return None
+        return image
 
     def get_key(self, pod):
         return pod["metadata"]["name" if self.flaw == "remembers-names" else "uid"]

@@ -2,71 +2,173 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from hashlib import sha256, shake_128
 from urllib.parse import parse_qsl, urlsplit
 
-from kube32_sim.apimachinery.group_resources import FIRMWARE_ROLLOUTS, NODES
-from kube32_sim.apimachinery.meta import get_nested
+from kube32_sim.apimachinery.group_resources import BLOBS, FIRMWARE_ROLLOUTS, LEASES, NODES
+from kube32_sim.apimachinery.meta import get_annotations, get_nested
 from kube32_sim.apis import kube32
 from kube32_sim.apiserver.endpoints.kube32 import MAX_RANGE_BYTES, Kube32Handler
 from kube32_sim.features.why.firmware import HANDSHAKE, describe_missing_step
+from kube32_sim.storage.objects import StoredObject
 from kube32_sim.testing.kubelet_checks.bench import Bench, CheckError, CheckSkippedError
 from kube32_sim.testing.kubelet_checks.evidence import explain_rejected_write
 
-# Larger than a range of kube32's kubelet, and not text, as a real image is not.
-IMAGE = b"kube32-version:check\0".ljust(40_000, b"\xe9")
+IMAGE_BYTES = MAX_RANGE_BYTES + 1000  # More than one range, and the last one is short for any usual length.
 TRIAL_SECONDS = 30  # how long kube32's kubelet runs a new image before it confirms that
 
 
 async def check_firmware(bench: Bench) -> None:
-    """Download and confirm the image that a FirmwareRollout assigns to the node."""
-
-    def get_annotation(name: str) -> object:
-        return (get_nested(bench.node, "metadata.annotations") or {}).get(name)
-
-    def get_phase() -> object:
-        return get_nested(bench.find(FIRMWARE_ROLLOUTS), "status.phase")
-
+    """Refuse an image whose download is damaged, and then download and confirm a good one."""
     # The script may report its firmware only after it is Ready, and after a renewal. So see one whole round.
     for _ in range(2):
-        if not get_annotation(kube32.FIRMWARE_SHA256):
+        if not _get_annotation(bench, kube32.FIRMWARE_SHA256):
             await bench.wait_for_main_loop()
-    if not get_annotation(kube32.FIRMWARE_SHA256):
+    if not _get_annotation(bench, kube32.FIRMWARE_SHA256):
         raise CheckSkippedError(f"node {bench.name} has no annotation {kube32.FIRMWARE_SHA256}")
-    digest = await Kube32Handler(bench.cluster.registry).stage_firmware(IMAGE)
-    rollout = {"kind": "FirmwareRollout", "metadata": {"name": "check"}, "spec": {"sha256": digest}}
-    await bench.api.create({"apiVersion": kube32.API_VERSION, **rollout})
+    reported: set[str | None] = set()
 
-    def has_ended() -> bool:
-        return get_phase() in ("Complete", "Failed")
+    async def record_running_image(node: StoredObject) -> None:
+        reported.add(get_annotations(node.get_object()).get(kube32.FIRMWARE_SHA256))
 
-    if await bench.expect(
-        "the node runs the image", lambda: has_ended() or get_annotation(kube32.FIRMWARE_SHA256) == digest
-    ):
-        is_on_trial = get_annotation(kube32.FIRMWARE_STATE) == "Verifying"
-        await bench.expect("the rollout is Complete", has_ended, bench.timeout + (TRIAL_SECONDS if is_on_trial else 0))
-    if get_phase() == "Failed":
-        raise CheckError(get_nested(bench.find(FIRMWARE_ROLLOUTS), "status.message"), HANDSHAKE)
-    if get_phase() != "Complete":
-        step = describe_missing_step(bench.node, digest) or "keep its annotations"
-        seen = f"the rollout still waits for node {bench.name} to {step}"
-        raise explain_rejected_write(bench, NODES) or CheckError(seen, HANDSHAKE)
-    if (downloaded := _count_downloaded_bytes(bench)) < len(IMAGE):
-        bench.expected = "the node downloads the whole image"
+    # A poll could miss a report that the script soon replaces.
+    bench.cluster.registry.add_post_write_hook(NODES, record_running_image)
+    damaged = await _roll_out(bench, "damaged", is_damaged=True)
+
+    def is_installed() -> bool:
+        return damaged in reported
+
+    await _wait_for_verdict(bench, damaged, is_installed)
+    if not is_installed():
+        await bench.api.delete("firmwarerollout/check")
+        await _expect_update(bench, await _roll_out(bench, "good", is_damaged=False), is_installed)
+    if is_installed():
+        _require_whole_download(bench, damaged)
+        bench.expected = "the node never reports a damaged image as running"
         raise CheckError(
-            f"node {bench.name} confirmed the image after downloading {downloaded} of its {len(IMAGE)} bytes",
-            "GET /apis/kube32.io/v1/firmware/image?sha256=DIGEST&offset=N&length=N until you have it all",
+            f"node {bench.name} reported image {damaged[:12]} as running, although each download of it was damaged",
+            f"compare the SHA-256 of the downloaded bytes with the digest, and set {kube32.FIRMWARE_FAILED} if it "
+            "differs",
         )
 
 
-def _count_downloaded_bytes(bench: Bench) -> int:
-    """Return how much of the image the script has been sent, from its start to the first gap."""
+async def _roll_out(bench: Bench, version: str, *, is_damaged: bool) -> str:
+    """Stage an image, create its rollout, and return the digest that it should have."""
+    header = f"kube32-version:{version}\0".encode()
+    # Like a real image, this is not text, and no two ranges are alike.
+    image = header + shake_128(header).digest(IMAGE_BYTES - len(header))
+    digest = sha256(image).hexdigest()
+    registry = bench.cluster.registry
+    await Kube32Handler(registry).stage_firmware(image[:-1] + bytes([image[-1] ^ 1]) if is_damaged else image)
+    # An upload verifies its digest, so put that of the intact image in its place afterwards.
+    status = bench.find(BLOBS, kube32.FIRMWARE_BLOB)["status"] | {"sha256": digest}
+    await registry.blobs.write(kube32.FIRMWARE_BLOB, **status)
+    rollout = {"kind": "FirmwareRollout", "metadata": {"name": "check"}, "spec": {"sha256": digest}}
+    await bench.api.create({"apiVersion": kube32.API_VERSION, **rollout})
+    return digest
+
+
+async def _wait_for_verdict(bench: Bench, digest: str, is_installed: Callable[[], bool]) -> None:
+    """Wait until the script has downloaded a damaged image, and has had time to report what it did with it."""
+
+    def has_decided() -> bool:
+        return is_installed() or _has_rollout_ended(bench)
+
+    await _expect_download(bench, digest, has_decided)
+    start = bench.requests.count
+
+    def keeps_trying() -> bool:
+        # A script that is about to report the image may download it again meanwhile. Its heartbeat follows a renewal,
+        # so it has sent one between two of them.
+        return len(bench.list_writes(LEASES, start)) >= 2 and bool(_list_ranges(bench, digest, start))
+
+    await bench.poll(lambda: has_decided() or keeps_trying(), min(bench.timeout, bench.lease_seconds))
+
+
+async def _expect_update(bench: Bench, digest: str, is_futile: Callable[[], bool]) -> None:
+    """Expect the script to download, run and confirm a good image. Give up without an error once `is_futile`."""
+
+    def is_over() -> bool:
+        return is_futile() or _has_rollout_ended(bench)
+
+    def is_running() -> bool:
+        return is_over() or _get_annotation(bench, kube32.FIRMWARE_SHA256) == digest
+
+    await _expect_download(bench, digest, is_running)
+    if await bench.expect("the node runs the good image", is_running):
+        is_on_trial = _get_annotation(bench, kube32.FIRMWARE_STATE) == "Verifying"
+        await bench.expect("the rollout is Complete", is_over, bench.timeout + (TRIAL_SECONDS if is_on_trial else 0))
+    if is_futile():
+        return
+    status = bench.find(FIRMWARE_ROLLOUTS).get("status", {})
+    if status.get("phase") == "Failed":
+        progress = _describe_download(bench, digest)
+        raise CheckError(f"{status['message']}; the image was intact, and the node gave up {progress}", HANDSHAKE)
+    _require_whole_download(bench, digest)
+    if status.get("phase") != "Complete":
+        raise _explain_wait(bench, digest)
+
+
+async def _expect_download(bench: Bench, digest: str, is_over: Callable[[], bool]) -> None:
+    """Wait for all of an image to be fetched, unless `is_over` first. Each range has a step's time, however small."""
+    downloaded = 0
+
+    def has_progressed() -> bool:
+        return is_over() or _count_downloaded_bytes(bench, digest) > downloaded
+
+    while downloaded < IMAGE_BYTES and not is_over():
+        if not await bench.expect(f"the node downloads more of image {digest[:12]}", has_progressed):
+            if downloaded:
+                _require_whole_download(bench, digest)
+            raise _explain_wait(bench, digest)
+        downloaded = _count_downloaded_bytes(bench, digest)
+
+
+def _require_whole_download(bench: Bench, digest: str) -> None:
+    if _count_downloaded_bytes(bench, digest) < IMAGE_BYTES:
+        bench.expected = "the node downloads the whole image"
+        raise CheckError(
+            f"node {bench.name} stopped fetching image {digest[:12]} {_describe_download(bench, digest)}",
+            "GET /apis/kube32.io/v1/firmware/image?sha256=DIGEST&offset=N&length=N until you have it all; a response "
+            f"has at most {MAX_RANGE_BYTES} bytes",
+        )
+
+
+def _describe_download(bench: Bench, digest: str) -> str:
+    return f"after downloading {_count_downloaded_bytes(bench, digest)} of its {IMAGE_BYTES} bytes"
+
+
+def _explain_wait(bench: Bench, digest: str) -> CheckError:
+    step = describe_missing_step(bench.node, digest) or "keep its annotations"
+    seen = f"the rollout still waits for node {bench.name} to {step}"
+    return explain_rejected_write(bench, NODES) or CheckError(seen, HANDSHAKE)
+
+
+def _get_annotation(bench: Bench, name: str) -> object:
+    return (get_nested(bench.node, "metadata.annotations") or {}).get(name)
+
+
+def _has_rollout_ended(bench: Bench) -> bool:
+    return get_nested(bench.find(FIRMWARE_ROLLOUTS), "status.phase") in ("Complete", "Failed")
+
+
+def _list_ranges(bench: Bench, digest: str, after: int = 0) -> list[tuple[int, int]]:
+    """Return the start and end of each part of an image that was sent, from when `requests.count` was `after`."""
     ranges = []
-    for request in bench.requests.list_requests():
+    for request in bench.requests.list_requests(after):
         if (request.verb, request.resource, request.name, request.code) == ("get", "firmware", "image", 200):
             query = dict(reversed(parse_qsl(urlsplit(request.uri).query)))  # The server reads a name's first value.
-            ranges.append((int(query["offset"]), int(query.get("length", MAX_RANGE_BYTES))))
-    end = 0
-    for offset, length in sorted(ranges):
-        if offset <= end:
-            end = max(end, offset + length)
-    return min(end, len(IMAGE))
+            start, length = int(query["offset"]), min(int(query.get("length", MAX_RANGE_BYTES)), MAX_RANGE_BYTES)
+            if query["sha256"].lower() == digest:
+                ranges.append((start, min(start + length, IMAGE_BYTES)))
+    return ranges
+
+
+def _count_downloaded_bytes(bench: Bench, digest: str) -> int:
+    """Return how many different bytes of an image the script has been sent."""
+    count = covered_until = 0
+    for start, end in sorted(_list_ranges(bench, digest)):
+        count += max(0, end - max(start, covered_until))
+        covered_until = max(covered_until, end)
+    return count

@@ -67,7 +67,12 @@ POLLING_FLAWS = {
     "ignores-image": ("firmware", ["report its digest in kube32.io/firmware-sha256, which is 000000000000"]),
     "never-confirms": ("firmware", ["by setting kube32.io/firmware-state to Confirmed; it is confirmed"]),
     "rejects-image": ("firmware", ["node shelf failed to update"]),
-    "reads-one-range": ("firmware", ["after downloading 1024 of its 40000 bytes"]),
+    "trusts-server": ("firmware", ["after downloading 0 of its 263144 bytes"]),
+    "trusts-one-range": ("firmware", ["after downloading 262144 of its 263144 bytes; GET"]),
+    "waits-after-one-range": ("firmware", ["after downloading 262144 of its 263144 bytes; GET"]),
+    "checks-one-range": ("firmware", ["was intact, and the node gave up after downloading 262144 of its 263144 bytes"]),
+    "skips-digest": ("firmware", ["as running, although each download of it was damaged; compare the SHA-256"]),
+    "reports-before-checking": ("firmware", ["as running, although each download of it was damaged"]),
 }
 STEPPED_FLAWS = {
     flaw: row for flaw, row in (FLAWS | POLLING_FLAWS).items() if row[0] not in ("reboot", "outage", "no-response")
@@ -154,6 +159,26 @@ async def test_check_that_needs_no_real_process_fails_a_kubelet_with_its_flaw(fl
 async def test_pods_check_passes_a_watching_script_whose_deletions_arrive_late():
     (result,) = await CheckRunner([*FLAWED_KUBELET, "deletes-slowly"], WAIT_TIMEOUT).run(["pods"])
     assert result.result == "Passed", result.message
+
+
+@pytest.mark.parametrize("style", ["retries-image", "downloads-slowly"])
+async def test_firmware_check_passes_another_correct_way_to_download(style):
+    await run_stepped_check("firmware", style)
+
+
+async def test_firmware_check_fails_a_kubelet_that_reports_the_damaged_image_only_after_its_replacement():
+    async with Engine(nodes=0, clock="virtual") as cluster:
+        bench = SteppedBench(cluster, "")
+        install = bench.kubelet.install
+
+        def boot_the_previous_download_first(target):
+            if damaged := bench.kubelet.firmware.get("failed"):
+                bench.kubelet.report_firmware({"sha256": damaged})
+            install(target)
+
+        bench.kubelet.install = boot_the_previous_download_first
+        with pytest.raises(CheckError, match="each download of it was damaged"):
+            await run_check("firmware", bench)
 
 
 async def test_firmware_check_is_skipped_for_a_kubelet_that_reports_no_firmware():
