@@ -19,6 +19,7 @@ class FaultKind(NamedTuple):
         needs_value: The parameter cannot be omitted.
         silences_node: The node cannot reach the API server. Only such faults also work with an external kubelet.
         needs_linux: The kubelet reports the fault in a node condition and ends pods, which a board does not do.
+        needs_board: The fault is in kube32's firmware, which a Linux node does not have.
     """
 
     parameter: str = ""
@@ -27,6 +28,7 @@ class FaultKind(NamedTuple):
     needs_value: bool = False
     silences_node: bool = False
     needs_linux: bool = False
+    needs_board: bool = False
 
 
 NodeFaultName = (
@@ -35,6 +37,7 @@ NodeFaultName = (
     | Annotated[Literal["flapping"], FaultKind("PERIOD", default="20s", limits=("5s", "24h"), silences_node=True)]
     | Annotated[Literal["brownout"], FaultKind("INTERVAL", default="1m", limits=("10s", "24h"))]
     | Annotated[Literal["slow"], FaultKind("DELAY", default="5s", limits=("1ms", "1h"))]
+    | Annotated[Literal["bad-firmware"], FaultKind(needs_board=True)]
     | Annotated[Literal["memory-pressure"], FaultKind(needs_linux=True)]
     | Annotated[Literal["disk-pressure"], FaultKind(needs_linux=True)]
     | Annotated[Literal["shutdown"], FaultKind(needs_linux=True)]
@@ -69,6 +72,7 @@ NODE_FAULTS = _index_by_name(NodeFaultName)
 POD_FAULTS = _index_by_name(PodFaultName)
 API_FAULTS = _index_by_name(ApiFaultName)
 LINUX_FAULT_KINDS = tuple(name for name, kind in NODE_FAULTS.items() if kind.needs_linux)
+BOARD_FAULT_KINDS = tuple(name for name, kind in NODE_FAULTS.items() if kind.needs_board)
 SILENCING_FAULT_KINDS = tuple(name for name, kind in NODE_FAULTS.items() if kind.silences_node)
 
 

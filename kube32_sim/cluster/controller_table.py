@@ -119,7 +119,7 @@ def _create_device_discovery(context: ControllerContext) -> Controller:
 def _create_firmware_rollout(context: ControllerContext) -> Controller:
     from kube32_controllers.kube32.firmware_rollout import FirmwareRolloutController
 
-    return FirmwareRolloutController()
+    return FirmwareRolloutController(only_first=context.options.strict)
 
 
 def _create_ingress(context: ControllerContext) -> Controller:

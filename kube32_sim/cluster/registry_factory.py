@@ -36,6 +36,7 @@ from kube32_sim.features.boards.lease_warning import LeaseWarningHook
 from kube32_sim.features.boards.load_balancer_warning import LoadBalancerWarningHook
 from kube32_sim.features.boards.node_type_hook import NodeTypeHook
 from kube32_sim.features.boards.pod_warnings import PodWarningHook
+from kube32_sim.features.boards.rollout_warning import RolloutWarningHook
 from kube32_sim.features.boards.workload_counts import WorkloadCountHook
 from kube32_sim.features.strict import surface
 from kube32_sim.features.strict.field_warnings import FieldWarningHook
@@ -180,6 +181,8 @@ def _build_board_hooks(profile: Profile, state: InitialState, *, has_scheduler: 
             PodWarningHook(state.store, blobs, profile.firmware, scheduler=scheduler, strict=profile.api.strict),
             LoadBalancerWarningHook(),
         )
+    if profile.api.warn_about_boards and not profile.api.strict:
+        hooks.append(RolloutWarningHook(state.store))
     if profile.api.lenient or "node-lifecycle" in profile.controllers:
         hooks.append(LeaseWarningHook(state.store, state.clock))
     if profile.api.lenient and "deployment" in profile.controllers:

@@ -37,11 +37,16 @@ class FirmwareRolloutController(Controller):
     """Updates the firmware of nodes as requested by FirmwareRollouts.
 
     Only one rollout can be active at a time, so all rollouts share one reconcile key.
+
+    Args:
+        only_first: Act only on the first rollout by name, even a finished one, and fail all others. Follows
+            `src/controller/firmware_rollout_controller.cpp` of kube32.
     """
 
     watches = (FIRMWARE_ROLLOUTS, NODES)
 
-    def __init__(self) -> None:
+    def __init__(self, *, only_first: bool = False) -> None:
+        self._only_first = only_first
         self._digests: dict[str, str] = {}  # image digest by rollout UID, as of the last reconciliation
         self._started_at: dict[tuple[str, str], float] = {}  # start of the current update, by (rollout UID, node name)
 
@@ -61,6 +66,14 @@ class FirmwareRolloutController(Controller):
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         rollouts = lister.list(FIRMWARE_ROLLOUTS)
+        if not self._only_first:
+            return self._reconcile_rollouts(rollouts, lister, now)
+        rollouts = sorted(rollouts, key=get_name)
+        failures = (_build_displacement_patch(other, get_name(rollouts[0])) for other in rollouts[1:])
+        result = self._reconcile_rollouts(rollouts[:1], lister, now)
+        return replace(result, actions=(*failures, *result.actions))
+
+    def _reconcile_rollouts(self, rollouts: Sequence[JsonObject], lister: Lister, now: float) -> ReconcileResult:
         # A rollout that has started takes precedence over new ones.
         active = sorted(filter(is_rollout_active, rollouts), key=lambda rollout: "phase" not in rollout["status"])
         nodes = sorted(lister.select(NODES, ""), key=lambda node: CONTROL_PLANE_LABEL in node.labels)  # workers first
@@ -161,6 +174,14 @@ def _describe_update(node: JsonObject) -> str:
 def _build_completion_actions(rollout: JsonObject, phase: str, message: str, **status: object) -> tuple[Action, ...]:
     patch = build_status_patch(FIRMWARE_ROLLOUTS, rollout, phase=phase, message=message, **status)
     return patch, _build_event(rollout, phase, message)
+
+
+def _build_displacement_patch(rollout: JsonObject, first: str) -> Patch:
+    """Fail a rollout that is not the first by name. Like kube32, erase its progress, and record no Event."""
+    message = f"FirmwareRollout {first} comes first by name, and only that one is acted on"
+    return build_status_patch(
+        FIRMWARE_ROLLOUTS, rollout, phase="Failed", message=message, node="", version="", updatedNodes=0, totalNodes=0
+    )
 
 
 def _build_event(rollout: JsonObject, outcome: str, message: str) -> Emit:

@@ -5,7 +5,7 @@ from kube32_sim.apimachinery.leniency import BOARD_DOMAINS
 from kube32_sim.apimachinery.meta import get_annotations, is_condition_true
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.annotations import RUNS_AS, NodeFault
-from kube32_sim.fault_kinds import LINUX_FAULT_KINDS
+from kube32_sim.fault_kinds import BOARD_FAULT_KINDS, LINUX_FAULT_KINDS
 from kube32_sim.version import PROVIDER
 
 BOARD_LABEL = "kube32.io/board"
@@ -43,7 +43,15 @@ def find_fault_obstacle(node: JsonObject, fault: NodeFault) -> str:
             "it is a board, and kube32's kubelet neither evicts pods nor shuts down gracefully; use a Linux node, "
             "or use --profile kubernetes"
         )
+    if fault.kind in BOARD_FAULT_KINDS and not (reports_free_resources(node) or _asks_for_board_type(node)):
+        return "it is a Linux node, which has no firmware to update; use a simulated board"
     return ""
+
+
+def _asks_for_board_type(node: JsonObject) -> bool:
+    """Return whether a Node names a type of board. It has no other sign of that until its kubelet has first run."""
+    text = get_runs_as(node)
+    return text is not None and text != "linux" and not text.lstrip().startswith("{")
 
 
 def get_node_type_name(node: JsonObject) -> str:

@@ -46,7 +46,7 @@ export class Boards {
       notes: h("ul", { class: "notes" }),
       pods: h("ul", { class: "pods", "aria-label": `Pods on ${name}` }),
       more: h("button", { type: "button", class: "quiet", onclick: () => this.togglePodList(card), ...ROVING }),
-      buttons: createFaultButtons(this.api, name, ROVING),
+      buttons: createFaultButtons(this.api, name, { attributes: ROVING }),
       expanded: false,
     };
     const element = h("li", { class: "board", "aria-labelledby": title.id },

@@ -94,7 +94,7 @@ function nodeParts(api, record, { metadata, status = {} }, now) {
   drawHeartbeat(heartbeat, record, now);
   const bars = h("div", { class: "bars" });
   drawBars(bars, record);
-  const buttons = createFaultButtons(api, record.name);
+  const buttons = createFaultButtons(api, record.name, { withBoardFaults: record.reportsFree && !record.scripted });
   drawFaultButtons(buttons, record);
   return [heartbeat, summary, bars, h("div", { class: "actions" }, ...buttons), ...tagList("Taints", record.taints)];
 }

@@ -12,6 +12,10 @@ const FAULT_ACTIONS = [
   { fault: "stopped", text: "Power off", title: "Stop the node and its pods" },
   { fault: "partitioned", text: "Disconnect", title: "Disconnect the node from the network; its pods keep running" },
   { fault: "flapping", text: "Flap", title: "Disconnect and reconnect the node again and again, like unreliable Wi-Fi" },
+  {
+    fault: "bad-firmware", text: "Bad firmware", verb: "give bad firmware to", needsBoard: true,
+    title: "Make the board roll back each firmware update, ten seconds after it boots the new image",
+  },
   { fault: null, text: "Restore", title: "Clear the injected fault" },
 ];
 
@@ -76,28 +80,30 @@ export function drawPods(list, pods, linkAttributes = {}) {
   });
 }
 
-/** Create the buttons that inject and clear a node's fault. */
-export function createFaultButtons(api, name, attributes = {}) {
-  return FAULT_ACTIONS.map(({ fault, text, title }) => {
-    const onclick = () => setFault(api, name, fault, text);
-    return h("button", { type: "button", title, "aria-label": `${text} ${name}`, onclick, ...attributes }, text);
+/** Create the buttons that inject and clear a node's fault. `withBoardFaults` adds those that need a simulated board. */
+export function createFaultButtons(api, name, { attributes = {}, withBoardFaults = false }) {
+  const actions = FAULT_ACTIONS.filter(({ needsBoard }) => withBoardFaults || !needsBoard);
+  return actions.map(({ fault, text, verb = text.toLowerCase(), title }) => {
+    const onclick = () => setFault(api, name, fault, verb);
+    const label = `${text} ${name}`;
+    return h("button", { type: "button", value: fault ?? "", title, "aria-label": label, onclick, ...attributes }, text);
   });
 }
 
 export function drawFaultButtons(buttons, node) {
-  buttons.forEach((button, index) => {
-    const isCurrent = (FAULT_ACTIONS[index].fault ?? "") === node.fault;
+  buttons.forEach((button) => {
+    const isCurrent = button.value === node.fault;
     // A disabled button would drop the focus. Another button must not get it, because the key may still be down.
     if (isCurrent && button === document.activeElement) button.closest("li").querySelector("a").focus({ preventScroll: true });
     button.disabled = isCurrent;
   });
 }
 
-async function setFault(api, name, fault, action) {
+async function setFault(api, name, fault, verb) {
   const patch = { metadata: { annotations: { [FAULT]: fault } } };
   try {
     await api.change("PATCH", `api/v1/nodes/${encodeURIComponent(name)}`, patch, "application/merge-patch+json");
   } catch (error) {
-    showError(`Could not ${action.toLowerCase()} ${name}`, error);
+    showError(`Could not ${verb} ${name}`, error);
   }
 }

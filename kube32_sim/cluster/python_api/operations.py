@@ -462,6 +462,7 @@ class ClusterOperations:
         - `flapping` partitions the node for 20 seconds, connects it for as long, and repeats that.
         - `brownout` resets the node repeatedly.
         - `slow` makes the node respond late.
+        - `bad-firmware` makes a board roll back each firmware update, ten seconds after it boots the new image.
         - `memory-pressure` and `disk-pressure` make a Linux node run low on memory or disk space.
         - `shutdown` shuts a Linux node down gracefully.
 

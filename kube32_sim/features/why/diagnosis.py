@@ -20,7 +20,7 @@ from kube32_sim.apimachinery.users import ADMIN, User
 from kube32_sim.apis.core.node_state import has_simulated_kubelet, is_node_ready
 from kube32_sim.apis.core.pod.state import ORDINARY_WAITS, is_finished, is_ready, is_sidecar, is_terminating
 from kube32_sim.apis.printers.helpers import format_labels
-from kube32_sim.apis.sim.annotations import NO_FAULT, get_node_fault
+from kube32_sim.apis.sim.annotations import get_node_fault
 from kube32_sim.apiserver.registry import logs
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
@@ -347,7 +347,7 @@ def get_pinned_node(pod: JsonObject) -> str:
 
 
 def _is_healthy_simulated_node(node: JsonObject) -> bool:
-    return has_simulated_kubelet(node) and is_node_ready(node) and get_node_fault(node) == NO_FAULT
+    return has_simulated_kubelet(node) and is_node_ready(node) and get_node_fault(node).kind in ("", "bad-firmware")
 
 
 def _get_selected_hostname(pod: JsonObject) -> str:

@@ -71,6 +71,7 @@ class Explainer:
         self._commands = commands
         self._firmware = get_firmware(options.firmware)
         self._forecast = forecast
+        self._is_strict = options.strict
         self._is_upstream = options.profile_choice.is_upstream
         self._runtime = runtime
         self._registry = registry
@@ -126,7 +127,9 @@ class Explainer:
             status["problems"] += firmware.describe_wait(rollout, node)
         if self._forecast is not None:
             status["upcoming"] = self._forecast.describe_rollout(rollout)
-        if hint := firmware.find_hint(rollout, node):
+        # The rollout's own message names the first one, so this needs no further permission.
+        first = min(each.name for each in self._registry.store.list(stored.group_resource)) if self._is_strict else None
+        if hint := firmware.find_hint(rollout, node, first, self._commands):
             status["hints"] = [hint]
 
     def _add_problems(self, status: JsonObject, user: User, target: ObjectRef, stored: StoredObject) -> None:

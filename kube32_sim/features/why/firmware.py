@@ -1,10 +1,12 @@
 """Say what a FirmwareRollout waits for, from the annotations with which a board takes part in it."""
 
 from kube32_sim.apimachinery.meta import find_condition, get_annotations, get_name
+from kube32_sim.apimachinery.output.commands import Commands
 from kube32_sim.apimachinery.output.terminal import pluralize
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import kube32
 from kube32_sim.apis.core.node_state import is_node_ready
+from kube32_sim.apis.sim.annotations import FAULT, get_node_fault
 
 KIND = "FirmwareRollout"
 HANDSHAKE = 'follow "Firmware updates" in docs/how-to/external-kubelet.md'
@@ -64,8 +66,26 @@ def has_failed(rollout: JsonObject) -> bool:
     return (rollout.get("status") or {}).get("phase") == "Failed"
 
 
-def find_hint(rollout: JsonObject, node: JsonObject | None) -> str | None:
-    """Return the remedy, if there is one. `node` is the one that the rollout's status names."""
+def find_hint(rollout: JsonObject, node: JsonObject | None, first: str | None, commands: Commands) -> str | None:
+    """Return the remedy, if there is one.
+
+    Args:
+        node: The node that the rollout's status names.
+        first: The name of the only rollout that the controller acts on, or None if it acts on any.
+    """
+    if first not in (None, get_name(rollout)):
+        return (
+            f"kube32 acts only on the first FirmwareRollout by name, even a finished one; delete {first} and any other "
+            f"that sorts before {get_name(rollout)}, then delete {get_name(rollout)} and create it again, because a "
+            "failed rollout never continues"
+        )
+    if node is not None and get_node_fault(node).kind == "bad-firmware":
+        heal = commands.kubectl("annotate", "node", get_name(node), f"{FAULT}-")
+        retry = ", and then delete the FirmwareRollout and create it again" if has_failed(rollout) else ""
+        return (
+            f"node {get_name(node)} has the injected fault bad-firmware, so it rolls back each new image; remove the "
+            f"fault with `{heal}`{retry}"
+        )
     if node is not None and kube32.FIRMWARE_SHA256 not in get_annotations(node):
         return (
             f"node {get_name(node)} reports no firmware, so it takes no part in rollouts; in its kubelet, {HANDSHAKE}"

@@ -15,6 +15,8 @@ REQUEST_RETRY_SECONDS = 1.0
 MIN_STEP_SECONDS = 0.1
 # A board rolls back to its previous firmware if a new image is still unconfirmed after this long.
 ROLLBACK_SECONDS = 300.0
+# With the `bad-firmware` fault, a new image resets after this long, as a build with KUBE32_FIRMWARE_FAULT does.
+CRASH_SECONDS = 10.0
 
 # Holds the previous image's values of `_IDENTITY_ANNOTATIONS`, separated by commas, until the new image is confirmed.
 _FALLBACK_ANNOTATION = "kube32.io/firmware-fallback"
@@ -84,7 +86,7 @@ class FirmwareUpdater:
             changes[kube32.FIRMWARE_STATE] = "Verifying"
             await self._report_progress("Verifying", f"verifying image {target[:12]}", changes)
         elif step != "Downloading":
-            self._state.is_aborted = False
+            self._state.is_aborted = self._state.has_crashed = False
             await self._report_progress(
                 "Downloading", f"downloading image {target[:12]}", {kube32.FIRMWARE_FAILED: None}
             )
@@ -99,23 +101,27 @@ class FirmwareUpdater:
     async def _confirm_or_roll_back(self, annotations: JsonObject) -> float | None:
         now = self._clock.now()
         digest = annotations.get(kube32.FIRMWARE_SHA256, "")
-        self._state.rollback_at = self._state.rollback_at or now + ROLLBACK_SECONDS
-        if now >= self._state.rollback_at and not self._state.is_aborted:
+        is_bad = self._node.fault.kind == "bad-firmware"
+        self._state.booted_at = self._state.booted_at or now
+        reset_at = self._state.booted_at + (CRASH_SECONDS if is_bad else ROLLBACK_SECONDS)
+        if now >= reset_at and not self._state.is_aborted:
             self._state.is_aborted = True
+            self._state.has_crashed = is_bad
             self._reboot()
         if self._node.is_write_blocked:
             self._state.step_ends_at = None
-            return None if self._state.is_aborted else self._state.rollback_at
+            return None if self._state.is_aborted else reset_at
         if self._state.is_aborted:
             previous = dict(zip(_IDENTITY_ANNOTATIONS, annotations[_FALLBACK_ANNOTATION].split(",", 2), strict=False))
             changes = {**previous, **_CONFIRMED_ANNOTATIONS, kube32.FIRMWARE_FAILED: digest}
+            cause = ", because the injected fault bad-firmware reset it" if self._state.has_crashed else ""
             await self._report_progress(
-                "RolledBack", f"image {digest[:12]} was not confirmed and was rolled back", changes
+                "RolledBack", f"image {digest[:12]} was not confirmed and was rolled back{cause}", changes
             )
             return now
         self._state.step_ends_at = self._state.step_ends_at or now + CONFIRM_SECONDS
         if now < self._state.step_ends_at:
-            return min(self._state.step_ends_at, self._state.rollback_at)
+            return min(self._state.step_ends_at, reset_at)
         await self._report_progress("UpToDate", "firmware is up to date", _CONFIRMED_ANNOTATIONS)
         self._node.record("Normal", "FirmwareUpdated", f"confirmed image {digest[:12]}")
         return now
@@ -130,6 +136,6 @@ class FirmwareUpdater:
         if self._node.reports_times and status != self._condition.get("status"):
             condition["lastTransitionTime"] = self._clock.now_rfc3339()
         await self._node.patch({"metadata": {"annotations": annotations}, "status": {"conditions": [condition]}})
-        self._state.step_ends_at = self._state.rollback_at = None
+        self._state.step_ends_at = self._state.booted_at = None
         if step in _EVENTS:
             self._node.record(*_EVENTS[step], message)

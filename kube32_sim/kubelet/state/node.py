@@ -103,11 +103,13 @@ class FirmwareState:
     Attributes:
         due: When the update must be checked next.
         step_ends_at: When the download ends, or the new image is confirmed.
-        rollback_at: When the board gives up on an image that it could not confirm.
+        booted_at: When the unconfirmed image began to run.
         is_aborted: The board has been reset while its image was unconfirmed, so it must roll back.
+        has_crashed: The `bad-firmware` fault caused that reset. The fault may be gone before the board can report it.
     """
 
     due: float | None = None
     step_ends_at: float | None = None
-    rollback_at: float | None = None
+    booted_at: float | None = None
     is_aborted: bool = False
+    has_crashed: bool = False

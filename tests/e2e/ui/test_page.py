@@ -82,6 +82,23 @@ def test_card_shows_taints_and_cordon_until_removed(page: Browser, api: Http) ->
     page.wait(f"!{card('esp32-s3-0')}.innerText.includes('cellar')")
 
 
+def test_details_of_a_board_inject_bad_firmware(page: Browser, api: Http) -> None:
+    page.click("#boards [data-ref='node/esp32-s3-1']")
+    wait_for_text(page, "#details-body", "Bad firmware")
+    page.click("[aria-label='Bad firmware esp32-s3-1']")
+    try:
+        page.wait("document.querySelector('[aria-label^=Bad]').disabled")
+        assert page.text("#details-state") == "Ready, bad-firmware"
+    finally:
+        set_fault(api, "esp32-s3-1", None)
+
+
+def test_details_of_a_linux_node_offer_no_bad_firmware(page: Browser) -> None:
+    page.click("#boards [data-ref='node/linux-0']")
+    wait_for_text(page, "#details-body", "Power off")
+    assert "Bad firmware" not in page.text("#details-body")
+
+
 def test_buttons_inject_and_heal_node_fault(page: Browser, api: Http) -> None:
     page.click("[aria-label='Power off esp32-s3-1']")
     page.wait(f"{card('esp32-s3-1')}.innerText.includes('Powered off, not yet detected')")

@@ -123,10 +123,10 @@ def assume_ready(node: JsonObject) -> JsonObject:
     return {**node, "status": status}
 
 
-def _without_slowness(node: JsonObject) -> JsonObject:
-    """Return a Node without its fault if that only delays its kubelet, which does not change the final state."""
+def _without_harmless_fault(node: JsonObject) -> JsonObject:
+    """Return a Node without its fault if that does not change where pods end up. A preview updates no firmware."""
     annotations = dict(get_annotations(node))
-    if (parse_fault(annotations.pop(FAULT, "")) or NO_FAULT).kind != "slow":
+    if (parse_fault(annotations.pop(FAULT, "")) or NO_FAULT).kind not in ("slow", "bad-firmware"):
         return node
     return {**node, "metadata": {**node["metadata"], "annotations": annotations}}
 
@@ -280,7 +280,7 @@ class StateLoader:
         }
         if self._assumes_ready:
             node = assume_ready(node)
-        node = _without_slowness(node)
+        node = _without_harmless_fault(node)
         is_ready = any((item.get("type"), item.get("status")) == ("Ready", "True") for item in get_conditions(node))
         if not is_ready or FAULT in (node["metadata"].get("annotations") or ()):
             self._result.down_nodes.add(get_name(node))

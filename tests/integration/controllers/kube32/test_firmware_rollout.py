@@ -17,6 +17,8 @@ from tests.support.kube32_api import (
 from tests.support.node_health import set_node_fault
 from tests.support.wire import connected
 
+only_strict = pytest.mark.parametrize("cluster", [True], ids=["strict"], indirect=True)
+
 
 async def roll_out(cluster, name="firmware", **spec):
     await cluster.client.create(FIRMWARE_ROLLOUTS, "", {"metadata": {"name": name}, "spec": {"sha256": DIGEST, **spec}})
@@ -118,3 +120,116 @@ async def test_rollout_of_partly_uploaded_image_fails_with_a_warning(cluster, ap
     assert status["message"] == f"image {DIGEST[:12]} is not staged; upload it and create the rollout again"
     events = (await cluster.client.list(EVENTS)).items
     assert [event["reason"] for event in events if event["type"] == "Warning"] == ["FirmwareRolloutFailed"]
+
+
+@also_strict
+async def test_bad_firmware_resets_after_ten_seconds_and_fails_the_rollout_there(cluster, api):
+    await set_node_fault(cluster, CONTROL_PLANE, "bad-firmware")
+    await upload(api)
+    await roll_out(cluster)
+    await cluster.advance(58)  # The worker takes 38 seconds. This board boots after 8 more, and is back after 13 more.
+    assert await firmware_of(cluster, CONTROL_PLANE) == ("Verifying", "ota_1", "Verifying")
+    status = await status_after(cluster, 2)
+    assert await firmware_of(cluster, CONTROL_PLANE) == ("RolledBack", "ota_0", "Confirmed")
+    assert (status["phase"], status["node"], status["updatedNodes"]) == ("Failed", CONTROL_PLANE, 1)
+    node = await cluster.client.get(NODES, "", CONTROL_PLANE)
+    assert node["metadata"]["annotations"]["kube32.io/firmware-failed"] == DIGEST
+
+
+async def test_bad_firmware_restarts_pods_only_for_the_update_and_the_rollback(cluster, api):
+    async def count_restarts():
+        return (await cluster.client.get(PODS, "default", "p"))["status"]["containerStatuses"][0]["restartCount"]
+
+    await cluster.client.create(PODS, "default", wasm_pod(spec={"nodeName": WORKER}))
+    await set_node_fault(cluster, WORKER, "bad-firmware")
+    await cluster.advance(600)
+    assert await count_restarts() == 0
+    await upload(api)
+    await roll_out(cluster)
+    await cluster.advance(600)
+    assert await count_restarts() == 2
+
+
+@also_strict
+async def test_bad_firmware_fails_each_rollout_until_it_is_healed(cluster, api):
+    await upload(api)
+    for fault, phase in (("bad-firmware", "Failed"), ("bad-firmware", "Failed"), (None, "Complete")):
+        await set_node_fault(cluster, WORKER, fault)
+        await roll_out(cluster)
+        assert (await status_after(cluster, 90))["phase"] == phase
+        await cluster.client.delete(FIRMWARE_ROLLOUTS, "", "firmware")
+
+
+@pytest.mark.parametrize(
+    ("before", "seconds", "after", "phase"),
+    [
+        ("bad-firmware", 15, None, "Complete"),
+        ("bad-firmware", 19, None, "Failed"),
+        (None, 30, "bad-firmware", "Failed"),
+    ],
+    ids=["healed before the reset", "healed during the reset", "injected before the confirmation"],
+)
+async def test_bad_firmware_counts_while_the_image_is_unconfirmed(cluster, api, before, seconds, after, phase):
+    await set_node_fault(cluster, WORKER, before)
+    await upload(api)
+    await roll_out(cluster)
+    await cluster.advance(seconds)
+    await set_node_fault(cluster, WORKER, after)
+    status = await status_after(cluster, 90)
+    assert status["phase"] == phase
+    assert ("bad-firmware" in status["message"]) is (phase == "Failed")
+
+
+@pytest.mark.parametrize("seconds", [2, 7, 12, 19], ids=["downloading", "rebooting", "verifying", "resetting"])
+async def test_bad_firmware_outlasts_a_restart_of_the_server(tmp_path, seconds):
+    options = {"clock": "virtual", "store": f"sqlite:{tmp_path}/state.db"}
+    async with Engine(**options) as first, connected(first.port) as api:
+        await set_node_fault(first, WORKER, "bad-firmware")
+        await upload(api)
+        await roll_out(first)
+        await first.advance(seconds)
+    async with Engine(**options) as second:
+        assert (await status_after(second, 30))["message"].endswith("the injected fault bad-firmware reset it")
+
+
+@only_strict
+async def test_strict_rollout_fails_while_a_finished_one_comes_first_by_name(cluster, api):
+    await upload(api)
+    await roll_out(cluster, "v2")
+    await cluster.advance(90)
+    await roll_out(cluster, "v3")
+    assert await status_after(cluster, 1, "v3") == {
+        "phase": "Failed",
+        "message": "FirmwareRollout v2 comes first by name, and only that one is acted on",
+        "updatedNodes": 0,
+        "totalNodes": 0,
+    }
+    assert (await status_after(cluster, 0, "v2"))["phase"] == "Complete"
+    await cluster.client.delete(FIRMWARE_ROLLOUTS, "", "v2")
+    assert (await status_after(cluster, 90, "v3"))["phase"] == "Failed"
+    await cluster.client.delete(FIRMWARE_ROLLOUTS, "", "v3")
+    await roll_out(cluster, "v3")
+    assert (await status_after(cluster, 1, "v3"))["phase"] == "Complete"
+
+
+@only_strict
+@pytest.mark.parametrize("seconds", [2, 90], ids=["progressing", "complete"])
+async def test_strict_rollout_with_an_earlier_name_fails_the_existing_one(cluster, api, seconds):
+    await upload(api)
+    await roll_out(cluster, "v9")
+    await cluster.advance(seconds)
+    await roll_out(cluster, "v10")
+    assert (await status_after(cluster, 90, "v10"))["phase"] == "Complete"
+    status = await status_after(cluster, 0, "v9")
+    assert (status["phase"], status["updatedNodes"]) == ("Failed", 0)
+    assert status.keys().isdisjoint({"node", "version"})
+
+
+@only_strict
+async def test_strict_rollout_that_is_displaced_releases_its_node(cluster, api):
+    await upload(api)
+    await roll_out(cluster, "v9")
+    await cluster.advance(2)
+    await roll_out(cluster, "v10", sha256="0" * 64)
+    await cluster.advance(60)
+    assert await firmware_of(cluster, WORKER) == ("UpToDate", "ota_0", "Confirmed")

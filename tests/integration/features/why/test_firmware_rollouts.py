@@ -5,6 +5,7 @@ import pytest
 from kube32_sim.client import EXPLANATIONS, FIRMWARE_ROLLOUTS, NODES
 from kube32_sim.cluster.engine import Engine
 from tests.support.firmware import stage_firmware
+from tests.support.node_health import set_node_fault
 
 
 @pytest.fixture
@@ -67,3 +68,26 @@ async def test_complete_rollout_has_no_problems(fleet):
     status = await explain(fleet)
     assert status["summary"] == "Complete, 2 of 2 nodes updated"
     assert status.keys().isdisjoint({"problems", "upcoming", "hints"})
+
+
+async def test_bad_firmware_is_named_as_the_cause_even_after_it_is_healed(fleet):
+    await set_node_fault(fleet, "esp32-node-02", "bad-firmware")
+    await roll_out(fleet)
+    await fleet.advance(30)
+    (hint,) = (await explain(fleet))["hints"]
+    assert hint.startswith("node esp32-node-02 has the injected fault bad-firmware")
+    assert "annotate node esp32-node-02 sim.kube32.io/fault-`, and then delete the FirmwareRollout" in hint
+    await set_node_fault(fleet, "esp32-node-02", None)
+    status = await explain(fleet)
+    assert status["problems"][0].endswith("rolled back, because the injected fault bad-firmware reset it")
+    assert status["hints"][0].startswith("a failed rollout never continues")
+
+
+async def test_strict_rollout_that_is_not_the_first_says_what_to_delete():
+    async with Engine(clock="virtual", strict=True) as fleet:
+        await fleet.client.create(FIRMWARE_ROLLOUTS, "", {"metadata": {"name": "v1"}, "spec": {"sha256": "0" * 64}})
+        await fleet.settle()
+        await roll_out(fleet)
+        status = await explain(fleet)
+    assert status["problems"] == ["FirmwareRollout v1 comes first by name, and only that one is acted on"]
+    assert "delete v1 and any other that sorts before v2, then delete v2 and create it again" in status["hints"][0]
