@@ -5,7 +5,7 @@
 #   python3 run.py serve --nodes examples/fleet/fleet.yaml
 #                                                   Starts these boards instead of the default ones.
 #   export KUBECONFIG=~/.kube/kube32-sim            In a second terminal.
-#   kubectl get nodes -L kube32.io/board,zone
+#   kubectl get nodes -L kube32.io/board,topology.kubernetes.io/zone
 #   kubectl get devices                             Six air sensors, a scale and a card reader.
 #   python3 run.py preview --nodes examples/fleet/fleet.yaml -f manifests/blinky.yaml
 #                                                   Needs no server.
@@ -15,7 +15,7 @@ apiVersion: v1
 kind: Node
 metadata:
   name: gateway
-  labels: { zone: shed, node-role.kubernetes.io/control-plane: "" }
+  labels: { topology.kubernetes.io/zone: shed, node-role.kubernetes.io/control-plane: "" }
   annotations: { sim.kube32.io/runs-as: generic }
 ---
 # Each growing bay has a BME688 air sensor.
@@ -23,42 +23,42 @@ apiVersion: v1
 kind: Node
 metadata:
   name: bay-1
-  labels: { zone: north, i2c.kube32.io/0x77: bus-0 }
+  labels: { topology.kubernetes.io/zone: north, i2c.kube32.io/0x77: bus-0 }
   annotations: { sim.kube32.io/runs-as: esp32-s3 }
 ---
 apiVersion: v1
 kind: Node
 metadata:
   name: bay-2
-  labels: { zone: north, i2c.kube32.io/0x77: bus-0 }
+  labels: { topology.kubernetes.io/zone: north, i2c.kube32.io/0x77: bus-0 }
   annotations: { sim.kube32.io/runs-as: esp32-s3 }
 ---
 apiVersion: v1
 kind: Node
 metadata:
   name: bay-3
-  labels: { zone: north, i2c.kube32.io/0x77: bus-0 }
+  labels: { topology.kubernetes.io/zone: north, i2c.kube32.io/0x77: bus-0 }
   annotations: { sim.kube32.io/runs-as: esp32-c3 }
 ---
 apiVersion: v1
 kind: Node
 metadata:
   name: bay-4
-  labels: { zone: south, i2c.kube32.io/0x77: bus-0 }
+  labels: { topology.kubernetes.io/zone: south, i2c.kube32.io/0x77: bus-0 }
   annotations: { sim.kube32.io/runs-as: esp32-s3 }
 ---
 apiVersion: v1
 kind: Node
 metadata:
   name: bay-5
-  labels: { zone: south, i2c.kube32.io/0x77: bus-0 }
+  labels: { topology.kubernetes.io/zone: south, i2c.kube32.io/0x77: bus-0 }
   annotations: { sim.kube32.io/runs-as: esp32-c3 }
 ---
 apiVersion: v1
 kind: Node
 metadata:
   name: bay-6
-  labels: { zone: south, i2c.kube32.io/0x77: bus-0 }
+  labels: { topology.kubernetes.io/zone: south, i2c.kube32.io/0x77: bus-0 }
   annotations: { sim.kube32.io/runs-as: esp32-c3 }
 ---
 # The pumps have no sensors.
@@ -66,14 +66,14 @@ apiVersion: v1
 kind: Node
 metadata:
   name: pump-1
-  labels: { zone: north }
+  labels: { topology.kubernetes.io/zone: north }
   annotations: { sim.kube32.io/runs-as: esp32-c6 }
 ---
 apiVersion: v1
 kind: Node
 metadata:
   name: pump-2
-  labels: { zone: south }
+  labels: { topology.kubernetes.io/zone: south }
   annotations: { sim.kube32.io/runs-as: esp32-c6 }
 ---
 # A board with PSRAM, for images.
@@ -81,7 +81,7 @@ apiVersion: v1
 kind: Node
 metadata:
   name: camera
-  labels: { zone: south }
+  labels: { topology.kubernetes.io/zone: south }
   annotations: { sim.kube32.io/runs-as: esp32-s3-psram8 }
 ---
 # A scale for the harvest.
@@ -89,7 +89,7 @@ apiVersion: v1
 kind: Node
 metadata:
   name: scale
-  labels: { zone: shed, i2c.kube32.io/0x26: bus-0 }
+  labels: { topology.kubernetes.io/zone: shed, i2c.kube32.io/0x26: bus-0 }
   annotations: { sim.kube32.io/runs-as: atoms3-lite }
 ---
 # An RFID card reader.
@@ -97,5 +97,5 @@ apiVersion: v1
 kind: Node
 metadata:
   name: door
-  labels: { zone: shed, i2c.kube32.io/0x28: bus-0 }
+  labels: { topology.kubernetes.io/zone: shed, i2c.kube32.io/0x28: bus-0 }
   annotations: { sim.kube32.io/runs-as: cardputer }

@@ -3,6 +3,7 @@
 import json
 import time
 
+ZONE_LABEL = "topology.kubernetes.io/zone"
 ZONES = ["north", "south", "shed"]
 TRIAL_SECONDS = 60
 
@@ -14,7 +15,7 @@ def roll_out(core, apps, image):
     change = {"spec": {"updateStrategy": {"type": "OnDelete", "rollingUpdate": None}, "template": template}}
     apps.patch_namespaced_daemon_set("agent", "default", change)
     for zone in ZONES:
-        boards = [node["metadata"]["name"] for node in read(core.list_node, label_selector=f"zone={zone}")]
+        boards = [node["metadata"]["name"] for node in read(core.list_node, label_selector=f"{ZONE_LABEL}={zone}")]
         for pod in list_agents(core, boards):
             core.delete_namespaced_pod(pod["metadata"]["name"], "default", _preload_content=False).drain_conn()
         time.sleep(TRIAL_SECONDS)

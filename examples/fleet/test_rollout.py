@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 from kubernetes import client, config
-from rollout import roll_out
+from rollout import ZONE_LABEL, roll_out
 
 NEW = "wasm://embedded/echo:2"
 
@@ -19,7 +19,7 @@ def apis(kube32):
 
 
 def list_updated_zones(kube32):
-    zones = {node["metadata"]["name"]: node["metadata"]["labels"]["zone"] for node in kube32.list("nodes")}
+    zones = {node["metadata"]["name"]: node["metadata"]["labels"][ZONE_LABEL] for node in kube32.list("nodes")}
     specs = [pod["spec"] for pod in kube32.list("pods")]
     return {zones[spec["nodeName"]] for spec in specs if spec["containers"][0]["image"] == NEW}
 

@@ -16,6 +16,7 @@ import yaml
 from kubernetes import client, watch
 
 from kube32_sim import Cluster
+from kube32_sim.apis.kube32.modules import EMBEDDED_MODULES
 from tests.support.documents import Page, blocks, run, user_environment
 from tests.support.servers import CLONE
 
@@ -303,3 +304,8 @@ def test_only_code_that_would_fail_on_a_board_fails_and_gets_the_remedy(tmp_path
     output = run(command, user_environment(tmp_path, tmp_path / "none"))
     assert "2 failed, 1 passed in" in output
     assert output.count("Pass _preload_content=False and parse the JSON") == 2
+
+
+def test_reference_lists_each_embedded_module() -> None:
+    text = Page("docs/reference/boards.md").text
+    assert [name for name in EMBEDDED_MODULES if f"`{name.removeprefix('driver-')}`" not in text] == []

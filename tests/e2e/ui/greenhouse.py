@@ -32,7 +32,7 @@ def running_greenhouse(directory: Path, *, off: Iterable[str]) -> Iterator[Serve
         api.post(f"{APPS}/daemonsets", workload("logger", template=build_template("logger")))
         for name, replicas, node_selector in (
             ("harvest", 1, {"kubernetes.io/hostname": "scale"}),
-            ("irrigation", 4, {"zone": "north"}),
+            ("irrigation", 4, {"topology.kubernetes.io/zone": "north"}),
         ):
             api.post(f"{APPS}/deployments", deployment(name, replicas, template=build_template(name, **node_selector)))
             api.post("/api/v1/namespaces/default/services", service(name, {"app": name}))
