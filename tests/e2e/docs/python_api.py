@@ -4,6 +4,7 @@ import ast
 import inspect
 import re
 import textwrap
+from annotationlib import Format, get_annotations
 from collections.abc import Iterator
 from dataclasses import is_dataclass
 from functools import cached_property
@@ -47,7 +48,7 @@ def _render_options() -> Iterator[str]:
     yield "### `ServeOptions`\n"
     yield from _render_docstring(kube32_sim.ServeOptions)
     yield "Each field is a [flag](commands.md#kube32-sim-serve) with underscores instead of dashes, except for these:\n"
-    types = inspect.get_annotations(kube32_sim.ServeOptions)
+    types = get_annotations(kube32_sim.ServeOptions, format=Format.STRING)
     rows = [
         [f"`{name}`", f"`{types[name]}`", f"`{option.flag}`" if option.flag.startswith("-") else option.help]
         for name, option in SERVE_OPTIONS.items()
@@ -76,7 +77,7 @@ def _render_object(name: str, value: Any) -> Iterator[str]:
         if isinstance(member, property | cached_property):
             getter = member.fget if isinstance(member, property) else member.func
             yield f"#### `{name}.{member_name}`\n"
-            yield _format_code(f"{member_name}: {inspect.get_annotations(getter)['return']}")
+            yield _format_code(f"{member_name}: {get_annotations(getter, format=Format.STRING)['return']}")
             yield from _render_docstring(member)
         else:
             yield f"#### `{name}.{member_name}`\n"
