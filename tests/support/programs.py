@@ -77,7 +77,7 @@ KUBE_CONTROLLER_MANAGER = Program("kube-controller-manager", KUBE_APISERVER.pack
 NODE = Program("node", "nodejs", "26.10.0")
 MICROPYTHON = Program("micropython", "micropython", "1.28.0")
 """The last version whose `requests` cannot read chunks. A newer one would hide that from the example's tests."""
-WINDOWS_PYTHON = Program("python.exe", "python", "3.14.7", platform="win-64")
+WINDOWS_PYTHON = Program("python.exe", "python", "3.14.6", platform="win-64")
 """Only .ci/windows uses it, under Wine."""
 
 REGULAR_SUITE = (DEFAULT_KUBECTL, HELM[4], ETCD)
