@@ -73,6 +73,9 @@ def run(arguments: Sequence[str] | None = None) -> int:
         return _handle_broken_pipe()
     except OSError as error:
         return report_failure(_format_os_error(error))
+    except MemoryError:
+        pass  # Leave this block first, which frees what the command's frames hold.
+    return report_failure("out of memory; use smaller files or a smaller cluster, or raise the limit on memory")
 
 
 def _handle_broken_pipe() -> int:

@@ -20,6 +20,7 @@ from kube32_sim.apimachinery.util.usage_errors import UsageTypeError, UsageValue
 from kube32_sim.client.models import Model, convert_models, infer_type_meta, is_model
 from kube32_sim.options import CommandError
 
+_MAX_PROBLEMS = 1000
 EXTENSIONS = (".json", ".yaml", ".yml")  # only used to filter the files in a directory
 
 _KUSTOMIZATION = "Kustomization"
@@ -163,6 +164,9 @@ class _ManifestReader:
     def add_documents(self, display_name: str, text: str) -> None:
         for number, document in enumerate(parse_documents(text), 1):
             source = f"{display_name}, document {number}"
+            if len(self.problems) > _MAX_PROBLEMS:  # This is another kind of file, such as a log in JSON.
+                self.problems.append(f"{source}: not read, because there are too many errors")
+                return
             if document.error_message:
                 self.problems.append(f"{source}: {document.error_message}")
             else:

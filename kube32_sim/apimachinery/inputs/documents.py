@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 
 import orjson
 
-from kube32_sim.apimachinery.inputs.text import BYTE_ORDER_MARK, InputError
+from kube32_sim.apimachinery.inputs.text import BYTE_ORDER_MARK, MAX_FILE_BYTES, InputError
 from kube32_sim.apimachinery.serializer import field_validation, jsontext, yamltext
 from kube32_sim.apimachinery.serializer.decode import MAX_DEPTH_MSG
 
@@ -117,6 +117,8 @@ def _parse_json_value(text: str, start: int, line: int, limit_size: bool) -> tup
 
 
 def _load_json_value(text: str, start: int) -> tuple[Any, int]:
+    if len(text) > MAX_FILE_BYTES:  # orjson reserves twelve times the size of its input.
+        return jsontext.decode_prefix(text, start)
     if start == 0:  # Most files hold one value, which orjson parses much faster than its end can be found.
         with suppress(orjson.JSONDecodeError):
             return orjson.loads(text), len(text)

@@ -10,7 +10,7 @@ from typing import Protocol
 from kube32_sim.apimachinery.util.special_files import read_chunks_with_timeout
 
 STDIN = "-"
-MAX_FILE_BYTES = 256 << 20
+MAX_FILE_BYTES = 32 << 20  # Parsing can take 60 times as much memory, and 3 GB must be enough.
 BYTE_ORDER_MARK = "\ufeff"
 _CHUNK_BYTES = 1 << 20
 

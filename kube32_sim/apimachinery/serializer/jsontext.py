@@ -29,6 +29,8 @@ _GO_ERROR_CONTEXTS = {
     "Invalid \\uXXXX escape": "in \\u hexadecimal character escape",
 }
 
+type _PairsHook = Callable[[list[tuple[str, Any]]], Any]
+
 
 class JsonError(ValueError):
     """Invalid JSON. The message matches Go."""
@@ -137,9 +139,15 @@ def _record_paths(value: Any, path: str, first: dict[str, int], duplicates: dict
             _record_paths(item, f"{path}[{index}]", first, duplicates)
 
 
-def _loads_slow(
-    data: bytes, parse_number: Callable[[str], Any], pairs_hook: Callable[[list[tuple[str, Any]]], Any]
-) -> Any:
+def decode_prefix(text: str, start: int) -> tuple[Any, int]:
+    """Return the value at an offset and the offset of its end, with no more memory than the value needs.
+
+    Raises JSONDecodeError for a syntax error, and `JsonError` for an invalid number.
+    """
+    return _build_decoder(float, None).raw_decode(text, start)
+
+
+def _build_decoder(parse_number: Callable[[str], Any], pairs_hook: _PairsHook | None) -> json.JSONDecoder:
     def parse_float(text: str) -> Any:
         if math.isinf(number := parse_number(text)):
             raise NumberOverflowError(f"json: cannot unmarshal number {text} into Go value of type float64")
@@ -154,15 +162,15 @@ def _loads_slow(
     def reject_constant(text: str) -> Any:
         raise JsonError(f"invalid character {_quote_char(text.lstrip('-')[0])} looking for beginning of value")
 
+    return json.JSONDecoder(
+        object_pairs_hook=pairs_hook, parse_float=parse_float, parse_int=parse_integer, parse_constant=reject_constant
+    )
+
+
+def _loads_slow(data: bytes, parse_number: Callable[[str], Any], pairs_hook: _PairsHook) -> Any:
     text = data.decode("utf-8", "replace")
     try:
-        value = json.loads(
-            text,
-            object_pairs_hook=pairs_hook,
-            parse_float=parse_float,
-            parse_int=parse_integer,
-            parse_constant=reject_constant,
-        )
+        value = _build_decoder(parse_number, pairs_hook).decode(text)
         return _replace_surrogates(value) if "\\u" in text else value
     except json.JSONDecodeError as error:
         raise JsonError(_format_go_error(text, error)) from None

@@ -13,7 +13,7 @@ import orjson
 
 from kube32_sim.apimachinery.group_resources import CRD_KIND
 from kube32_sim.apimachinery.inputs.documents import parse_documents
-from kube32_sim.apimachinery.inputs.text import InputError
+from kube32_sim.apimachinery.inputs.text import MAX_FILE_BYTES, InputError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import sim
 from kube32_sim.client.manifests import Manifest, ManifestError, is_list, parse_manifests
@@ -244,7 +244,8 @@ class _SnapshotParser:
             self._add_list(value, kind, source)
         else:
             try:
-                self._add_line(orjson.dumps(value), kind if isinstance(kind, str) else "", source)
+                # orjson's result keeps its whole buffer, which is at least 4 KiB and up to eight times the content.
+                self._add_line(bytes(memoryview(orjson.dumps(value))), kind if isinstance(kind, str) else "", source)
             except (orjson.JSONEncodeError, RecursionError) as error:
                 self.problems.append(f"{source}: {error}")
 
@@ -308,7 +309,7 @@ def _has_unfinished_document(data: bytes) -> bool:
 def _split_json_lines(data: bytes) -> list[bytes] | None:
     """Split data that has one JSON object on each line, whose lines need no parsing. Return None for any other."""
     try:
-        orjson.loads(BytesIO(data).readline())
+        orjson.loads(BytesIO(data).readline(MAX_FILE_BYTES))  # A longer line is a list, and is parsed as a document.
     except orjson.JSONDecodeError:
         return None
     lines = data.split(b"\n")

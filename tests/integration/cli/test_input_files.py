@@ -1,23 +1,29 @@
 """Test that no part of a user's input is dropped silently."""
 
 import gzip
+import json
+import subprocess
+import sys
 from collections.abc import Callable
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.inputs import documents
 from kube32_sim.apimachinery.inputs import text as text_input
 from kube32_sim.apimachinery.inputs.text import InputError, read_bytes
 from kube32_sim.apimachinery.serializer.field_validation import format_unknown_field
 from kube32_sim.apiserver.authentication.authenticator import read_tokens
 from kube32_sim.apiserver.endpoints.responses import build_warning_header
-from kube32_sim.client.manifests import load_objects
-from kube32_sim.features.snapshot import content
-from kube32_sim.options import OptionError
+from kube32_sim.client.manifests import ManifestError, load_objects, read_manifests
+from kube32_sim.features.snapshot import content, reader
+from kube32_sim.options import CommandError, OptionError
 from tests.support.commands import CommandResult, RunCommand
 from tests.support.file_readers import CONFIG_MAP, NODE, SCENARIO, SNAPSHOT
+from tests.support.snapshots import KIND
 
 
 def write(path: Path, text: str) -> Path:
@@ -130,6 +136,65 @@ def test_header_of_a_snapshot_does_not_admit_endless_other_text(
     monkeypatch.setattr(content, "MAX_FILE_BYTES", 1 << 20)
     with pytest.raises(InputError, match="an object is larger than the limit of 1 MiB"):
         content.read_content(str(write(tmp_path / "state", SNAPSHOT + "y\n" * (2 << 20))))
+
+
+@pytest.mark.parametrize("item", ["[[[]]],", '{"":{}},', "- a:\n"])
+def test_dense_export_is_refused_by_its_memory_long_before_its_size(tmp_path, monkeypatch, item: str) -> None:
+    monkeypatch.setattr(content, "MAX_EXPORT_MEMORY", 20 << 20)
+    assert content.read_content(str(write(tmp_path / "sparse", " " * (10 << 20))))
+    assert content.read_content(str(write(tmp_path / "snapshot", SNAPSHOT + item * 100_000)))
+    with pytest.raises(InputError, match=r"20 MiB of memory; export fewer of them, or use `kube32-sim snapshot save`"):
+        content.read_content(str(write(tmp_path / "dense", item * 100_000)))
+
+
+@pytest.mark.parametrize("indent", [None, 4])
+def test_export_above_the_limit_of_other_files_is_read_alike(tmp_path, monkeypatch, indent: int | None) -> None:
+    items = [{"metadata": {"name": name}, "spec": [1, 2.5, None, "\u00e9"]} for name in "ab"]
+    text = json.dumps({"apiVersion": "v1", "kind": "PodList", "items": items}, indent=indent)
+    file = str(write(tmp_path / "pods.json", text))
+    expected = reader.read_snapshot([file]).lines
+    monkeypatch.setattr(documents, "MAX_FILE_BYTES", 10)
+    monkeypatch.setattr(reader, "MAX_FILE_BYTES", 10)
+    assert reader.read_snapshot([file]).lines == expected
+    with pytest.raises(CommandError, match="invalid JSON"):
+        reader.read_snapshot([str(write(tmp_path / "cut.json", text[:-5]))])
+
+
+def test_reading_stops_after_too_many_invalid_documents(tmp_path: Path) -> None:
+    with pytest.raises(ManifestError, match=r"document 1002: not read, because there are too many errors$"):
+        read_manifests([str(write(tmp_path / "log.json", "[]\n" * 2000))])
+
+
+def test_command_that_runs_out_of_memory_says_so(run_cli: RunCommand, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(reader, "read_content", Mock(side_effect=MemoryError))
+    result = run_cli("snapshot", "load", "state.jsonl", "--server", "http://127.0.0.1:1")
+    assert result.exit_code == 1
+    assert result.stderr.startswith("kube32-sim: out of memory")
+
+
+def preview_within_3_gb(*arguments: object) -> subprocess.CompletedProcess[str]:
+    command = ["prlimit", "--as=3000000000", sys.executable, "-m", "kube32_sim", "preview", *map(str, arguments)]
+    return subprocess.run(command, capture_output=True, text=True, check=False)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("item", ["[[[[[[[[[[]]]]]]]]]],", '{"":{"":{"":{}}}},'])
+def test_densest_manifest_below_the_limit_is_refused_within_3_gb(tmp_path: Path, item: str) -> None:
+    text = f"[{item * (text_input.MAX_FILE_BYTES // len(item) - 1)}0]"
+    result = preview_within_3_gb("--nodes", 2, "-f", write(tmp_path / "dense.json", text))
+    assert result.returncode == 1
+    assert "contains more than 300000 values" in result.stderr
+
+
+@pytest.mark.slow
+def test_kubectls_export_of_50000_pods_is_previewed_within_3_gb(tmp_path: Path) -> None:
+    exported = [json.loads(line) for line in reader.read_snapshot([KIND]).lines]
+    node, pod = (next(obj for obj in exported if obj["kind"] == kind) for kind in ("Node", "Pod"))
+    pods = [pod | {"metadata": pod["metadata"] | {"name": f"p{n}", "uid": f"u{n}"}} for n in range(50_000)]
+    export = json.dumps({"apiVersion": "v1", "items": [node, *pods], "kind": "List"}, indent=4)
+    app = write(tmp_path / "app.yaml", "{apiVersion: v1, kind: ConfigMap, metadata: {name: a}}")
+    result = preview_within_3_gb("--nodes", write(tmp_path / "pods.json", export), "-f", app)
+    assert result.returncode == 0, result.stderr
 
 
 def test_fault_scenario_with_another_name_is_told_the_right_one(tmp_path: Path, run_cli: RunCommand) -> None:
