@@ -1,5 +1,7 @@
 """Test which addresses and Service names lead to local programs."""
 
+import socket
+import sys
 from typing import Any
 
 import pytest
@@ -52,6 +54,21 @@ def test_clash_on_an_undeclared_port_is_found_in_the_log(
     monkeypatch.setattr(host_network, "list_listeners", lambda _: [Listener("::", port, None) for port in (22, 9443)])
     explanation = HostNetwork().explain_failure(describe_port_user(POD, CONTAINER), output)
     assert explanation.partition(" is in use")[0] == expected
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="Other systems scan for each connection.")
+async def test_owner_of_a_port_is_looked_up_once_for_each_socket(monkeypatch: pytest.MonkeyPatch) -> None:
+    network = HostNetwork()
+    network.users[OWN] = describe_port_user(POD, CONTAINER)
+    owners = [OWN, None]
+    monkeypatch.setattr(host_network, "list_listeners", lambda _: [Listener("127.0.0.1", port, owners.pop(0))])
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        port = server.getsockname()[1]
+        for _ in range(3):
+            (await network.connect("1", port)).close()
+            server.accept()[0].close()
+    with socket.create_server(("127.0.0.1", port)), pytest.raises(ConnectionRefusedError, match="outside this cluster"):
+        await network.connect("1", port)
 
 
 def find_service(namespace: str = "shop", *, is_isolated: bool = False, **spec: Any) -> LocalService | None:

@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.hosts import is_loopback
-from kube32_sim.kubelet.runtime.local.listeners import Listener, find_own_addresses, list_listeners
+from kube32_sim.kubelet.runtime.local.listeners import Listener, find_own_addresses, identify_listeners, list_listeners
 
 _ADDRESS_IN_USE = re.compile(r"already in use|address in use|EADDRINUSE", re.IGNORECASE)
 _PORT = re.compile(r"(?::|', |\bport )(\d{2,5})\b", re.IGNORECASE)  # as in `:80`, `('::', 80)` and `port 80`
@@ -86,16 +86,17 @@ class HostNetwork:
 
     def __init__(self) -> None:
         self.users: dict[int, PortUser] = {}
+        self._scanned: dict[int, tuple[set[int], list[Listener]]] = {}  # by port, with the inodes of the sockets
 
     async def connect(self, pod_uid: str, port: int) -> socket.socket:
         """Connect to a pod's port. Raise ConnectionRefusedError unless one of the pod's own processes listens there."""
         own = [pid for pid, user in self.users.items() if user.pod_uid == pod_uid]
-        listeners = list_listeners(self.users)
+        listeners = self._list_on_port(port)
         for address in find_own_addresses(listeners, port, own):
             with suppress(OSError):
                 connection = await connect_socket(socket.socket(get_family(address)), address, port)
                 # Check again before anything is sent, because another process may have taken the port meanwhile.
-                if address in find_own_addresses(list_listeners(own), port, own):
+                if address in find_own_addresses(self._list_on_port(port), port, own):
                     return connection
                 connection.close()
         for listener in listeners:
@@ -103,6 +104,17 @@ class HostNetwork:
             if listener.port == port and listener.owner in own and is_elsewhere:
                 raise build_refusal(port, f"the program listens on {listener.address}, but not on the loopback address")
         raise build_refusal(port, self._describe_holder(self._select_foreign(listeners, pod_uid), {port}))
+
+    def _list_on_port(self, port: int) -> list[Listener]:
+        """Return a port's listeners. Finding their owners takes a scan of all processes, so do that once per socket."""
+        inodes = identify_listeners(port)
+        known_inodes, listeners = self._scanned.get(port, (set(), []))
+        if inodes != known_inodes:
+            listeners = [each for each in list_listeners(self.users) if each.port == port]
+            # A scan can miss the owner while a program is forking, so never remember that a socket is a stranger's.
+            if inodes is not None and len(listeners) == len(inodes) and all(each.owner for each in listeners):
+                self._scanned[port] = (inodes, listeners)
+        return listeners
 
     def may_clash(self, user: PortUser) -> bool:
         """Return whether a container that is starting may find one of its ports taken."""

@@ -22,6 +22,13 @@ _LISTEN = "0A"  # the state of a socket in /proc/net/tcp
 # For each loopback address, the bound addresses that can receive a connection to it, in the kernel's order.
 _RECEIVERS = {"127.0.0.1": ("127.0.0.1", "0.0.0.0", "::"), "::1": ("::1", "::")}
 
+# The kernel's sock_diag interface (see `man 7 sock_diag`).
+_NETLINK_SOCK_DIAG = 4
+_SOCK_DIAG_BY_FAMILY = 20
+_DUMP_REQUEST = 0x301  # NLM_F_REQUEST | NLM_F_DUMP
+_DIAG_REQUEST = struct.Struct("=IHH8x BB2xI48x")  # length, type and flags; family, protocol and a mask of states
+_DIAG_REPLY = struct.Struct("=I12x 4x2s62xI")  # length; the local port in network order, and the inode
+
 
 class Listener(NamedTuple):
     """A listening socket. `owner` is the ID of the supervisor whose program has it open, or None for a stranger's."""
@@ -36,6 +43,27 @@ def list_listeners(supervisors: Collection[int]) -> list[Listener]:
     if sys.platform == "linux":
         return _list_from_proc(supervisors)
     return _list_with_psutil(supervisors)
+
+
+def identify_listeners(port: int) -> set[int] | None:
+    """Return the inodes of the sockets that listen on a port, or None if the system cannot tell that quickly."""
+    if sys.platform != "linux":
+        return None
+    inodes = set()
+    with suppress(OSError), socket.socket(socket.AF_NETLINK, socket.SOCK_DGRAM, _NETLINK_SOCK_DIAG) as kernel:
+        for family in (socket.AF_INET, socket.AF_INET6):
+            header = (_DIAG_REQUEST.size, _SOCK_DIAG_BY_FAMILY, _DUMP_REQUEST)
+            kernel.send(_DIAG_REQUEST.pack(*header, family, socket.IPPROTO_TCP, 1 << int(_LISTEN, 16)))
+            data = kernel.recv(1 << 16)
+            while int.from_bytes(data[4:6], sys.byteorder) == _SOCK_DIAG_BY_FAMILY:
+                length, local_port, inode = _DIAG_REPLY.unpack_from(data)
+                if int.from_bytes(local_port) == port:
+                    inodes.add(inode)
+                data = data[length:] or kernel.recv(1 << 16)
+            if any(data[16:20]):  # The last message starts with an error number.
+                return None
+        return inodes
+    return None
 
 
 def list_own_listeners(pid: int) -> list[tuple[str, int]]:
