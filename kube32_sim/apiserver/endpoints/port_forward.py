@@ -31,6 +31,7 @@ TUNNEL_PROTOCOL = "SPDY/3.1+portforward.k8s.io"
 PROTOCOLS = (TUNNEL_PROTOCOL, "v4.channel.k8s.io")
 MAX_PORTS = 128  # Each port takes two channels, and one byte names the channel.
 MAX_CONNECTIONS = 1000  # in one tunnel, at the same time
+DELIVERY_SECONDS = 10.0  # real time in which a pod can read what a client has sent before it left
 WEBSOCKET_REQUIRED = (
     "the simulator forwards ports only over WebSockets, not SPDY: use kubectl 1.31 or newer, or in client-go, "
     "portforward.NewSPDYOverWebsocketDialer"
@@ -140,6 +141,7 @@ class _Forward(ABC):
         self._ended.set()
 
     def close(self) -> None:
+        self.end()
         if self._context.request.transport is not None:
             self._context.request.transport.abort()
 
@@ -150,6 +152,11 @@ class _Forward(ABC):
         self._crashes.watch(receiver)
         try:
             await self._ended.wait()
+        except asyncio.CancelledError:
+            # aiohttp cancels the handler as soon as the client disconnects, while its last messages are still queued.
+            with suppress(TimeoutError):
+                await asyncio.wait_for(self._ended.wait(), DELIVERY_SECONDS)
+            raise
         finally:
             self.end()
             await cancel_and_wait(receiver, *self._tasks.values())
@@ -159,40 +166,51 @@ class _Forward(ABC):
     async def _receive(self) -> None:
         try:
             await self._begin()
-            async for message in self.socket:
-                if message.type is WSMsgType.BINARY:
-                    await self._handle_message(message.data)
-                elif message.type is WSMsgType.TEXT:
-                    await self._handle_message(message.data.encode())
+            with suppress(ConnectionError):
+                async for message in self.socket:
+                    if message.type is WSMsgType.BINARY:
+                        await self._handle_message(message.data)
+                    elif message.type is WSMsgType.TEXT:
+                        await self._handle_message(message.data.encode())
+            await self._deliver_remaining_input()
         except ProtocolError as error:
             self._protocol_error = str(error)
-        except ConnectionError:
-            self.close()
         finally:
             self.end()
+
+    async def _deliver_remaining_input(self) -> None:
+        """Wait until the pod has closed its connections. Closing them from here could discard what it has not read."""
+        for connection in self._inputs.values():
+            connection.close()
+        if self._tasks:
+            await asyncio.wait(self._tasks.values(), timeout=DELIVERY_SECONDS)
 
     async def _send(self, message: bytes) -> None:
         while self._context.is_stalled:
             self.reachable.clear()
             await self.reachable.wait()
-        await self.socket.send_bytes(message)
+        with suppress(ConnectionError):  # The client has left, but the pod may still have its input to read.
+            await self.socket.send_bytes(message)
 
     def _connect(self, number: int, port: int) -> None:
-        self._inputs[number] = _Input()
-        task = self._tasks[number] = asyncio.create_task(self._relay(number, port), name=f"forwarded port {port}")
+        connection = self._inputs[number] = _Input()
+        task = asyncio.create_task(self._relay(number, port, connection), name=f"forwarded port {port}")
+        self._tasks[number] = task
         task.add_done_callback(lambda _: self._tasks.pop(number))
         self._crashes.watch(task)
 
-    async def _relay(self, number: int, port: int) -> None:
+    async def _relay(self, number: int, port: int, connection: _Input) -> None:
         message = ""
-        reader = self._inputs[number].reader
         try:
-            await self._commands.forward_port(self._pod, port, reader, partial(self._send_data, number))
+            await self._commands.forward_port(self._pod, port, connection.reader, partial(self._send_data, number))
         except OSError as error:
             message = f"error forwarding port {port} to pod {get_name(self._pod)}: {error}"
-        self._inputs.pop(number).close()
-        with suppress(ConnectionError):
-            await self._finish_connection(number, message.encode(errors="replace"))
+        await self._close_connection(number, message)
+
+    async def _close_connection(self, number: int, error: str = "") -> None:
+        if connection := self._inputs.pop(number, None):
+            connection.close()
+            await self._finish_connection(number, error.encode(errors="replace"))
 
     async def _begin(self) -> None:  # noqa: B027
         """Do what precedes the client's first message."""
@@ -261,9 +279,8 @@ class _Tunnel(_Forward):
                 case spdy.OpenStream():
                     await self._open_stream(frame)
                 case spdy.ResetStream(stream) if stream in self._inputs:
-                    self._tasks[stream].cancel()
-                    del self._inputs[stream]
-                    await self._finish_connection(stream, b"")
+                    asyncio.get_running_loop().call_later(DELIVERY_SECONDS, self._tasks[stream].cancel)
+                    await self._close_connection(stream)
                 case spdy.Ping() if not self._context.is_stalled:
                     await self._send(frame.encode())
 
@@ -271,13 +288,17 @@ class _Tunnel(_Forward):
         kind, request, port = (frame.headers.get(name, "") for name in ("streamtype", "requestid", "port"))
         if frame.stream <= self._last_stream:
             raise ProtocolError("the number of a stream does not increase")
-        if len(self._unpaired) + len(self._inputs) >= MAX_CONNECTIONS and kind == "error":
-            raise ProtocolError(f"more than {MAX_CONNECTIONS} connections are open")
         if not (port.isdecimal() and len(port) <= len("65535") and 0 < int(port) <= 65535):
             raise ProtocolError("a stream has no valid port")
-        if kind != "error" and (kind != "data" or request not in self._unpaired):
-            raise ProtocolError("a stream is neither an error stream nor the data stream that follows one")
+        if kind not in ("error", "data"):
+            raise ProtocolError("a stream is neither an error stream nor a data stream")
         self._last_stream = frame.stream
+        has_room = len(self._unpaired) + len(self._tasks) < MAX_CONNECTIONS
+        is_accepted = has_room if kind == "error" else request in self._unpaired
+        if not is_accepted:
+            # kubectl then closes only this connection. After a message on an error stream, it would close them all.
+            await self._send(spdy.ResetStream(frame.stream).encode())
+            return
         await self._send(self._codec.encode_reply(frame.stream))
         if kind == "error":
             self._unpaired[request] = frame.stream
@@ -287,7 +308,8 @@ class _Tunnel(_Forward):
 
     async def _send_data(self, number: int, data: bytes) -> None:
         for piece in websockets.split_data(data):
-            await self._send(spdy.Data(number, piece).encode())
+            if number in self._inputs:  # Otherwise the client has reset the stream.
+                await self._send(spdy.Data(number, piece).encode())
 
     async def _finish_connection(self, number: int, error: bytes) -> None:
         last_frames = (spdy.Data(self._error_streams.pop(number), error, True), spdy.Data(number, b"", True))

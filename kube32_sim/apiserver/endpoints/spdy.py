@@ -21,6 +21,7 @@ _SYN_REPLY = 2
 _RST_STREAM = 3
 _PING = 6
 _HEADERS = 8
+_REFUSED_STREAM = 3  # a status in a RST_STREAM frame
 _SYN_STREAM_FIXED_BYTES = 10  # the stream, an associated stream, a priority and a slot
 
 # Header blocks are compressed with this dictionary, which the protocol defines.
@@ -66,9 +67,12 @@ class Data(NamedTuple):
 
 
 class ResetStream(NamedTuple):
-    """A RST_STREAM frame."""
+    """A RST_STREAM frame. The server sends one only to refuse a stream."""
 
     stream: int
+
+    def encode(self) -> bytes:
+        return _encode_control_frame(_RST_STREAM, _WORD.pack(self.stream) + _WORD.pack(_REFUSED_STREAM))
 
 
 class Ping(NamedTuple):

@@ -13,12 +13,12 @@ import pytest
 import websocket
 
 from kube32_sim import Cluster
-from kube32_sim.apiserver.endpoints import spdy
+from kube32_sim.apiserver.endpoints import port_forward, spdy
 from kube32_sim.apiserver.endpoints.port_forward import TUNNEL_PROTOCOL
 from tests.support import local_programs, objects
 from tests.support.kubectl import Kubectl
 from tests.support.spdy import SpdyClient, control_frame
-from tests.support.waiting import WAIT_TIMEOUT
+from tests.support.waiting import WAIT_TIMEOUT, until
 
 HTTP = [{"port": 8080, "path": "/", "body": "fine\n"}, {"port": 9090, "status": 503, "body": "x" * 100_000}]
 # It replies only after the end of its input.
@@ -29,6 +29,31 @@ print(server.getsockname()[1], flush=True)
 while True:
     with server.accept()[0] as connection, connection.makefile("rb") as file:
         connection.sendall(file.read())
+"""
+# It logs the size of each connection's input. It is slow to begin, so that the input has to wait.
+SINK = """
+import socket, time
+server = socket.create_server(("127.0.0.1", 0))
+print(server.getsockname()[1], flush=True)
+while True:
+    with server.accept()[0] as connection:
+        time.sleep(0.1)
+        size = 0
+        while data := connection.recv(65536):
+            size += len(data)
+        print(f"received {size}", flush=True)
+"""
+TALKER = """
+import socket, time
+server = socket.create_server(("127.0.0.1", 0))
+print(server.getsockname()[1], flush=True)
+connection, _ = server.accept()
+try:
+    while connection.send(b"."):
+        time.sleep(0.01)
+except ConnectionError:
+    print("disconnected", flush=True)
+time.sleep(600)
 """
 KR8S = """
 import sys, httpx, kr8s
@@ -185,6 +210,63 @@ def test_local_program_gets_the_bytes_and_the_end_of_the_input(local, tmp_path):
     data = random.Random(1).randbytes(5 << 20)
     with forwarding(tmp_path, "pod/p", remote) as (_, port):
         assert exchange(port, data) == data
+
+
+def start_sink(cluster):
+    pod = local_programs.build_local_pod("", container={"command": [sys.executable, "-c", SINK]})
+    return int(local_programs.start(cluster, pod)[0])
+
+
+def wait_for_delivery(cluster):
+    until(lambda: "received" in cluster.logs("pod/p"), "the program reaches the end of its input")
+    return int(cluster.logs("pod/p").split()[-1])
+
+
+def connect_websocket(cluster, query="", protocol="v4.channel.k8s.io"):
+    with kubernetes.config.new_client_from_config(str(cluster.kubeconfig)) as client:
+        configuration = client.configuration
+        url = f"{cluster.url.replace('http', 'ws')}/api/v1/namespaces/default/pods/p/portforward{query}"
+        tls = {"ca_certs": configuration.ssl_ca_cert}
+        header = [f"Authorization: {next(iter(configuration.api_key.values()))}"]
+        return websocket.create_connection(url, WAIT_TIMEOUT, subprotocols=[protocol], sslopt=tls, header=header)
+
+
+@pytest.mark.parametrize("ending", ["close", "shutdown"])
+@pytest.mark.parametrize("size", [1, 16 << 10])
+def test_local_program_gets_what_a_client_sends_just_before_it_leaves(local, ending, size):
+    client = connect_websocket(local, f"?ports={start_sink(local)}")
+    client.recv_data()  # Both channels announce their port.
+    client.recv_data()
+    for _ in range(50):
+        client.send_binary(b"\0" + bytes(size))
+    getattr(client, ending)()
+    assert wait_for_delivery(local) == 50 * size
+
+
+def test_local_program_gets_what_kubectl_sends_before_it_resets_a_stream(local):
+    port = start_sink(local)
+    with closing(connect_websocket(local, protocol=TUNNEL_PROTOCOL)) as tunnel:
+        reset = spdy.ResetStream(3).encode()
+        tunnel.send_binary(SpdyClient().open_connection(1, port) + spdy.Data(3, b"last words").encode() + reset)
+        assert wait_for_delivery(local) == 10
+
+
+def test_program_that_never_reads_is_disconnected_after_its_client(local, monkeypatch):
+    monkeypatch.setattr(port_forward, "DELIVERY_SECONDS", 0.01)
+    pod = local_programs.build_local_pod("", container={"command": [sys.executable, "-c", TALKER]})
+    (port,) = local_programs.start(local, pod)
+    with closing(connect_websocket(local, f"?ports={port}")) as client:
+        for _ in range(3):  # The third message is the program's.
+            client.recv_data()
+    until(lambda: "disconnected" in local.logs("pod/p"), "the program loses its connection")
+
+
+def test_connection_beyond_the_limit_is_refused_alone(site, tmp_path, monkeypatch):
+    monkeypatch.setattr(port_forward, "MAX_CONNECTIONS", 1)
+    with forwarding(tmp_path, "deploy/web", 8080) as (_, port), connect(port) as first:
+        assert request(first) == (200, b"fine\n")
+        assert exchange(port, b"") == b""
+        assert request(first) == (200, b"fine\n")
 
 
 def test_port_of_another_process_is_never_reached(local, tmp_path):
