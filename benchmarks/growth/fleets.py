@@ -80,6 +80,20 @@ def select_each_node_by_its_label(run: Run) -> None:
         send(kube32, "GET", "/apis/metrics.k8s.io/v1beta1/pods")
 
 
+@case("probes-by-node", 20, "nodes")
+def fail_the_probes_on_each_node(run: Run) -> None:
+    template = build_template()
+    template["spec"]["containers"][0]["readinessProbe"] = {"httpGet": {"port": 80}}
+    with run.cluster(profile="kubernetes", nodes=run.size) as kube32:
+        kube32.apply(build_workload("DaemonSet", template))
+        kube32.wait_for("daemonset/app", "rollout")
+        with run.timed():
+            for name in list_node_names(kube32):
+                kube32.set_behavior(node=name, probes={"readiness": False})
+            kube32.advance("1m")
+        check(not kube32.get("daemonset/app")["status"].get("numberReady"), "a pod is still ready")
+
+
 @case("firmware", 20, "boards")
 def roll_out_firmware(run: Run) -> None:
     image = b"kube32-version:v2.0.0\0"

@@ -70,11 +70,13 @@ class Clock(ABC):
     Once a task or timer has crashed, `settle`, `advance` and `step` raise `BackgroundTaskError`.
 
     Attributes:
+        advance_end: The Unix time at which the latest advance of a virtual clock ends or has ended.
         is_lockstep: Timers and requests wait for the running work, which therefore seems to take no time.
         is_observed: If set, returns whether someone would notice if the clock skipped a periodic timer.
     """
 
     mode: str
+    advance_end = 0.0
     is_lockstep = False
     speed = 1.0  # simulated seconds per real second
 

@@ -172,7 +172,7 @@ class VirtualClock(Clock):
 
     async def advance(self, seconds: float, pauses: ClockPauses | None = None) -> float:
         async with self._take_control():
-            until = compute_advance_end(self._now, seconds)
+            until = self.advance_end = compute_advance_end(self._now, seconds)
             await self.task_counter.wait_until_settled()
             with self.deferred_writes.allow():
                 if pauses is not None:

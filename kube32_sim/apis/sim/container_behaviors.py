@@ -190,13 +190,17 @@ class ContainerBehavior(NamedTuple):
         line = " ".join(command)
         return next((answer for answer in self.exec if fnmatchcase(line, answer.command)), None)
 
-    def find_reply(self, port: int, target: str) -> HttpReply | None:
-        """Return the reply to a request for a path and its query, or None if `http` has no entry for the port."""
-        replies = [reply for reply in self.http if reply.port == port]
-        for reply in replies:
-            if fnmatchcase(target, reply.path) or fnmatchcase(target.partition("?")[0], reply.path):
+    def find_http_entry(self, port: int, target: str) -> HttpReply | None:
+        """Return the first entry of `http` that matches a request for a path and its query, if any."""
+        for reply in self.http:
+            matches_path = fnmatchcase(target, reply.path) or fnmatchcase(target.partition("?")[0], reply.path)
+            if reply.port == port and matches_path:
                 return reply
-        return HttpReply(port, "*", HTTPStatus.NOT_FOUND.value, b"") if replies else None
+        return None
+
+    def get_reply(self, port: int, target: str) -> HttpReply:
+        """Return the reply on a port that `http` describes, which is 404 if no entry matches."""
+        return self.find_http_entry(port, target) or HttpReply(port, "*", HTTPStatus.NOT_FOUND.value, b"")
 
 
 def format_call(method: str, match: Mapping[str, str]) -> str:
@@ -482,7 +486,7 @@ def build_definitions() -> dict[str, JsonObject]:
             "http": describe_sim_ref_array(
                 "ContainerHTTP",
                 "Replies to HTTP requests from scripts and forwarded ports. The first matching entry answers. Any "
-                "other path on one of these ports gets 404.",
+                "other path on one of these ports gets 404. An entry also decides an HTTP probe that it matches.",
             ),
         },
     )

@@ -246,6 +246,8 @@ class PodDiagnoser:
             log = self._read_log(pod, spec["name"], previous="terminated" not in state)
             verb = "exited" if "terminated" in state else "last exited"
             clauses.append(f"{verb} {_describe_exit(spec, ended, status.get('restartCount', 0), log)}{cause}")
+            if "running" not in state and (needed := self._runtime.find_failed_request(pod, spec["name"])):
+                clauses.append(f"needed {needed}")
             exit_reason = _get_exit_reason(ended)
             problem = problem._replace(
                 reason=reason or ("" if status.get("ready") else exit_reason),

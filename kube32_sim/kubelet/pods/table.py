@@ -105,10 +105,9 @@ class PodTable:
         )
 
     def on_node_relabeled(self) -> None:
-        """Sync the pods if other behaviors may now match them, because a behavior's probe results apply at once."""
-        if any(behavior.match.get("nodeSelector") for behavior in self._node.runtime.behaviors):
-            for worker in self:
-                self._wake_pod(worker.runtime)
+        """Tell the pods that other behaviors may match them now."""
+        for worker in self:
+            worker.runtime.review_behaviors()
 
     def _get_node_labels(self) -> Mapping[str, str]:
         node = self._state.node.node

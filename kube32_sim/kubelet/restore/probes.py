@@ -1,6 +1,6 @@
 """Find the probes that failed before a restart, so that losing a container's state does not make it ready."""
 
-from kube32_sim.kubelet.runtime import commands, sources
+from kube32_sim.kubelet.runtime import commands, ports, sources
 from kube32_sim.kubelet.runtime.interface import ProbeKind
 from kube32_sim.kubelet.runtime.pod_runtime import PodRuntime
 from kube32_sim.kubelet.runtime.records import AttemptRecord
@@ -34,6 +34,7 @@ def _was_evaluated(record: AttemptRecord, kind: ProbeKind, runtime: PodRuntime) 
     was_due = not delay or record.attempt.started_at + 1 + delay <= runtime.clock.now()
     command = (probe.get("exec") or {}).get("command")
     if not command:
-        return was_due and runtime.find_network_probe_failure(record, kind) is not None
+        result = runtime.decide_network_probe(record, kind)
+        return was_due and not ports.may_listen(record) and result is not None and not result.success
     had_known_files = not record.obstacle and find_stock_image(spec.get("image", "")) is not None
     return (was_due or had_known_files) and not commands.find_program_obstacle(spec, command[0])

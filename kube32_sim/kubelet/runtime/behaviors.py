@@ -13,6 +13,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.container_behaviors import ContainerBehavior, parse_container_behavior
 from kube32_sim.kubelet.runtime.container_ids import follows_behavior
 from kube32_sim.storage.interface import Store
+from kube32_sim.storage.objects import StoredObject
 
 _Property = tuple[str, str]
 """A field of a behavior's `match`, and the label's key if that field is a selector."""
@@ -43,8 +44,14 @@ class BehaviorSet:
 
     def follow_store(self, store: Store) -> None:
         """Read the behaviors from a store, and apply each later change as soon as it is written."""
-        self.replace_all(stored.get_object() for stored in store.list(CONTAINER_BEHAVIORS))
-        store.subscribe(lambda event: self.apply_event(event.type, event.stored.get_object()), [CONTAINER_BEHAVIORS])
+
+        # The registry and the runtime each have a set. `summarize` lets them share one parsed behavior.
+        def apply(stored: StoredObject, *, exists: bool = True) -> None:
+            self._update({stored.name: stored.summarize(parse_container_behavior) if exists else None})
+
+        for stored in store.list(CONTAINER_BEHAVIORS):
+            apply(stored)
+        store.subscribe(lambda event: apply(event.stored, exists=event.type != "DELETED"), [CONTAINER_BEHAVIORS])
 
     def replace_all(self, objects: Iterable[JsonObject]) -> None:
         new = {obj["metadata"]["name"]: parse_container_behavior(obj) for obj in objects}

@@ -1,5 +1,6 @@
 """The container runtime that all kubelets of a cluster or process share."""
 
+import glob
 from collections.abc import Callable, Iterable, Mapping
 from math import inf
 from typing import TYPE_CHECKING, Literal
@@ -7,14 +8,16 @@ from typing import TYPE_CHECKING, Literal
 from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.clock.timers import Callback, do_nothing
 from kube32_sim.apimachinery.clock.virtual import VirtualClock
-from kube32_sim.apimachinery.group_resources import CONFIG_MAPS, EVENTS, NODES, SECRETS, SERVICES
+from kube32_sim.apimachinery.group_resources import CONFIG_MAPS, EVENTS, NODES, PODS, SECRETS, SERVICES
+from kube32_sim.apimachinery.selectors import parse_label_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.warning_log import WarningLog
-from kube32_sim.apis.sim.container_behaviors import ContainerBehavior, HttpReply
+from kube32_sim.apis.sim.container_behaviors import ContainerBehavior, matches_container
 from kube32_sim.kubelet.runtime.behaviors import BehaviorSet
-from kube32_sim.kubelet.runtime.interface import ContainerKind
+from kube32_sim.kubelet.runtime.interface import ContainerKind, iter_containers
 from kube32_sim.kubelet.runtime.mounted_sources import SourceKey, SourceUsers, compute_next_sync
 from kube32_sim.kubelet.runtime.pod_runtime import PodRuntime
+from kube32_sim.kubelet.runtime.ports import PortAnswer
 from kube32_sim.kubelet.runtime.records import PodRecord
 from kube32_sim.kubelet.runtime.skipped_programs import SkippedPrograms
 from kube32_sim.kubelet.runtime.sources import is_ended_by_annotation
@@ -72,6 +75,7 @@ class ContainerRuntime:
         self.warning_log = WarningLog()
         self._script_runner: ScriptRunner | None = None
         self._store: Store | None = None
+        self._follows_changes = False
         self._write_callbacks: list[Callback] = []
         self._unsubscribe: Callback = do_nothing
 
@@ -174,18 +178,45 @@ class ContainerRuntime:
 
             network = None
             if self._store is not None and self.endpoints is not None:
-                network = ClusterNetwork(self._store, self.find_reply, computes_endpoints=self.endpoints == "computed")
+                network = ClusterNetwork(self._store, self.answer_port, computes_endpoints=self.endpoints == "computed")
             self._script_runner = ScriptRunner(self.clock, network)
         return self._script_runner
 
-    def find_reply(self, pod_uid: str, port: int, path: str) -> HttpReply | None:
-        """Return a pod's reply to an HTTP request, or None if no behavior says what answers on that port."""
+    def answer_port(self, pod_uid: str, port: int) -> PortAnswer:
+        """Return what a pod does on a TCP port. Nothing is known about a pod that this server does not run."""
         pod = self.pods.get(pod_uid)
-        return None if pod is None else pod.find_reply(port, path)
+        return PortAnswer() if pod is None else pod.answer_port(port)
+
+    def outdate_answers(self, pod_uid: str) -> None:
+        """Tell the scripts that have connected to a pod that `answer_port` may now say something else."""
+        if self._script_runner is not None and self._script_runner.network is not None:
+            self._script_runner.network.outdate_answers(pod_uid)
 
     def _on_behaviors_changed(self, changed: list[ContainerBehavior]) -> None:
-        # A running attempt keeps the behavior with which it started, except for probe answers. Only a change to those,
-        # or to what precedes an attempt, needs a sync of the existing pods.
-        if any(each.probes or each.exec or each.image_pull or each.setup_failures for each in changed):
-            for pod in self.pods.values():
-                pod.wake()
+        # A running attempt keeps the behavior with which it started, except for its answers. Only those, and what
+        # precedes an attempt, concern existing pods. Once a behavior has had them, any other may hide that one.
+        self._follows_changes |= any(
+            each.probes or each.exec or each.http or each.image_pull or each.setup_failures for each in changed
+        )
+        for behavior in changed if self._follows_changes else ():
+            for runtime in self._list_candidates(behavior.match):
+                pod = runtime.pod
+                if any(matches_container(behavior.match, pod, spec) for spec, _ in iter_containers(pod)):
+                    runtime.review_behaviors()
+
+    def _list_candidates(self, match: Mapping[str, str]) -> Iterable[PodRuntime]:
+        """Return the pods that a behavior may select. A test may give each node a behavior, so use the indexes."""
+        store = self._store
+        if store is None or not self.pods:
+            return self.pods.values()
+        node = match.get("node")
+        if node and glob.escape(node) == node:
+            pods = store.list_by_field(PODS, "spec.nodeName", node)
+        elif selector := match.get("nodeSelector"):
+            nodes = store.select(NODES, "", parse_label_selector(selector))
+            pods = [pod for each in nodes for pod in store.list_by_field(PODS, "spec.nodeName", each.name)]
+        else:
+            pods = store.select(
+                PODS, match.get("namespace") or "", parse_label_selector(match.get("labelSelector") or "")
+            )
+        return [self.pods[pod.uid] for pod in pods if pod.uid in self.pods]

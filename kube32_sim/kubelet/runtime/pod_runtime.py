@@ -10,9 +10,9 @@ from kube32_sim.apimachinery.quantity import is_quantity, parse_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_sidecar
 from kube32_sim.apis.sim.annotations import MEMORY_USAGE, is_job_or_hook_pod
-from kube32_sim.apis.sim.container_behaviors import AttemptBehavior, ContainerBehavior, HttpReply, ImagePull
+from kube32_sim.apis.sim.container_behaviors import AttemptBehavior, ContainerBehavior, ImagePull
 from kube32_sim.client import Client
-from kube32_sim.kubelet.runtime import commands, network_files, sources, unsimulated
+from kube32_sim.kubelet.runtime import commands, network_files, ports, sources, unsimulated
 from kube32_sim.kubelet.runtime.attempt import AttemptRuntime
 from kube32_sim.kubelet.runtime.behaviors import BehaviorSet
 from kube32_sim.kubelet.runtime.cached_pod import CachedPod
@@ -36,7 +36,6 @@ from kube32_sim.kubelet.runtime.interface import (
 )
 from kube32_sim.kubelet.runtime.job_attempts import count_earlier_failures, find_job
 from kube32_sim.kubelet.runtime.mounted_sources import SourceUsers, list_mounted_sources
-from kube32_sim.kubelet.runtime.network_probes import find_probe_failure, may_listen
 from kube32_sim.kubelet.runtime.program import (
     MAX_TERMINATION_MESSAGE_LENGTH,
     RUNC_ERROR_PREFIX,
@@ -95,6 +94,8 @@ class SharedRuntime(Protocol):
     def find_local_rule(self, pod: JsonObject, spec: JsonObject, kind: ContainerKind) -> LocalRule | None: ...
 
     def get_script_runner(self) -> ScriptRunner: ...
+
+    def outdate_answers(self, pod_uid: str) -> None: ...
 
     def warn(self, subject: str, text: str) -> None: ...
 
@@ -272,23 +273,59 @@ class PodRuntime:
 
     def _answer_network_probe(self, record: AttemptRecord, kind: ProbeKind, *, has_started: bool) -> ProbeResult | None:
         """Return the result of a probe that is not sent, or None until it is known what the pod's containers run."""
-        failure = self.find_network_probe_failure(record, kind)
-        if failure is None:
+        if not has_started and self._has_described_sibling(record.attempt.name):
+            return None  # That container may be about to start, and to answer this probe.
+        result = self.decide_network_probe(record, kind)
+        if result is None or (result.success and record.is_startup_crash):
             return unsimulated.assume_probe_result(record, kind)
         # A server may be about to start: in a container that starts with this one, or in a script's first turn.
         is_early = not has_started or any(each.record.is_script_starting for each in self.running.values())
-        return None if is_early and not failure.errored else failure
+        return None if is_early and not result.errored and not result.success else result
 
-    def find_network_probe_failure(self, record: AttemptRecord, kind: ProbeKind) -> ProbeResult | None:
+    def _has_described_sibling(self, name: str) -> bool:
+        names = (spec["name"] for spec, kind in iter_containers(self.pod) if kind != "init" and spec["name"] != name)
+        return any(behavior is not None and behavior.http for behavior in map(self._consult_behavior, names))
+
+    def decide_network_probe(self, record: AttemptRecord, kind: ProbeKind) -> ProbeResult | None:
+        """Return the result of a probe that is not sent, or None if it must be assumed."""
         spec = self.get_container_spec(record.attempt.name)
-        running = [record, *(each.record for each in self.running.values())]
-        return find_probe_failure(self.pod, spec, spec[f"{kind}Probe"], self.pod_ip, running)
+        probe = spec[f"{kind}Probe"]
+        port = ports.find_probe_port(spec, probe)
+        if isinstance(port, str):
+            return ProbeResult(success=False, output=f'strconv.Atoi: parsing "{port}": invalid syntax', errored=True)
+        if ports.get_probe_action(probe).get("host") not in (None, "", self.pod_ip) or self._has_local_program():
+            return None
+        return ports.decide_probe_result(probe, self.pod_ip, port, self.answer_port(port, record))
 
-    def _review_network_probes(self, changed: AttemptRecord) -> None:
-        """Sync the pod again if an attempt that has started or ended may change the result of another one's probes."""
-        is_relevant = may_listen(changed) and not all(may_listen(each.record) for each in self.running.values())
-        if is_relevant and _has_probes(self.pod):
+    def answer_port(self, port: int, *starting: AttemptRecord) -> ports.PortAnswer:
+        """Return what the pod does on a TCP port, once the attempts in `starting` run too."""
+        records = {
+            record.attempt.name: record for record in (*(run.record for run in self.running.values()), *starting)
+        }
+        running = [
+            ports.RunningContainer(record, self._consult_behavior(name))
+            for name, record in records.items()
+            if self._may_serve(name)
+        ]
+        return ports.decide_answer(self.pod, port, running, has_local_program=self._has_local_program(*starting))
+
+    def _has_local_program(self, *starting: AttemptRecord) -> bool:
+        records = (*self.record.attempts.values(), *starting)
+        return any(record.local_rule is not None and self._may_serve(record.attempt.name) for record in records)
+
+    def _may_serve(self, name: str) -> bool:
+        return self.cached.find_container(name)[1] != "init"
+
+    def _review_ports(self, changed: str) -> None:
+        """Tell scripts and the other containers' probes that a container has started or ended."""
+        self.shared.outdate_answers(self.uid)
+        if self.running.keys() - {changed} and _has_probes(self.pod):
             self.wake()
+
+    def review_behaviors(self) -> None:
+        """Apply the behaviors that match now. Their replies and probe results also affect running containers."""
+        self.shared.outdate_answers(self.uid)
+        self.wake()
 
     def get_hook_result(self, attempt: Attempt, kind: HookKind) -> HookResult | None:
         return self._get_record(attempt).hooks.get(kind)
@@ -434,7 +471,7 @@ class PodRuntime:
             self._report_skipped_command(record)
             self._set_unknown_writer(record, is_running=True)
         self.running[attempt.name] = AttemptRuntime(self, record)
-        self._review_network_probes(record)
+        self._review_ports(attempt.name)
         return self.running[attempt.name]
 
     def sync_volumes(self, now: float) -> None:
@@ -473,7 +510,7 @@ class PodRuntime:
     def _stop(self, name: str) -> None:
         if (attempt := self.running.pop(name, None)) is not None:
             attempt.stop()
-            self._review_network_probes(attempt.record)
+            self._review_ports(name)
             self.sync_volumes(self.clock.now())
             if attempt.record.obstacle or attempt.record.local_rule is not None:
                 self._set_unknown_writer(attempt.record, is_running=False)
@@ -536,6 +573,7 @@ class PodRuntime:
 
     def handle_given_up(self, record: AttemptRecord) -> None:
         assert record.given_up_at is not None
+        self.shared.outdate_answers(self.uid)  # The program that is not run may be a server.
         self._fail_if_required(record, record.given_up_at)
         self._set_unknown_writer(record, is_running=True)
         self._report_skipped_command(record)
@@ -598,12 +636,7 @@ class PodRuntime:
         for kind in get_args(ProbeKind):
             probe = spec.get(f"{kind}Probe")
             is_described = record.behavior is not None and kind in record.behavior.probes
-            if (
-                probe
-                and "exec" not in probe
-                and not is_described
-                and self.find_network_probe_failure(record, kind) is None
-            ):
+            if probe and "exec" not in probe and not is_described and self.decide_network_probe(record, kind) is None:
                 subject = f"{kind} probe"
                 if record.local_rule is None:
                     self.add_notice(name, subject, unsimulated.format_network_probe_notice(kind))
@@ -643,11 +676,6 @@ class PodRuntime:
         behavior = self._consult_behavior(name)
         answer = None if behavior is None else behavior.find_exec_answer(command)
         return None if answer is None else answer.exit_code
-
-    def find_reply(self, port: int, path: str) -> HttpReply | None:
-        """Return the reply of the first running container whose behavior describes a port."""
-        behaviors = filter(None, map(self._consult_behavior, self.running))
-        return next(filter(None, (behavior.find_reply(port, path) for behavior in behaviors)), None)
 
     def find_writable_volume(self, name: str) -> VolumeLocation | None:
         spec = self.pod["spec"]

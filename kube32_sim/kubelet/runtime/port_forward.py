@@ -1,10 +1,14 @@
 """Carry one forwarded connection to a pod: to its local program, or else to the `http` replies of its behaviors."""
 
 import asyncio
-import re
+from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
+
+from aiohttp import HttpVersion11, StreamReader, hdrs
+from aiohttp.base_protocol import BaseProtocol
+from aiohttp.http import HttpProcessingError, HttpRequestParser, RawRequestMessage
 
 from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.remote_command import Sender
@@ -12,9 +16,11 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.tasks import cancel_and_wait
 from kube32_sim.apis.sim.container_behaviors import HttpReply
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
+from kube32_sim.kubelet.runtime.ports import PortAnswer
 
 _CHUNK_BYTES = 256 << 10
-_REQUEST_LINE = re.compile(r"(\S+) (\S+) HTTP/1\.([01])\r?\n")
+# aiohttp's parser pauses its connection once a body has this much unread. Ours has none to pause, and never gets here.
+_UNREAD_BODY_LIMIT = 1 << 30
 _BAD_REQUEST = HttpReply(0, "", 400, b"").format_head()
 
 
@@ -22,29 +28,30 @@ async def forward_port(
     runtime: ContainerRuntime, pod: JsonObject, port: int, reader: asyncio.StreamReader, send: Sender
 ) -> None:
     """Implement `RemoteCommands.forward_port`."""
-    find_reply = partial(runtime.find_reply, pod["metadata"]["uid"], port)
+    get_answer = partial(runtime.answer_port, pod["metadata"]["uid"], port)
     dial = None if runtime.local_programs is None else runtime.local_programs.find_dialer(pod)
     if dial is not None:
         try:
             from_pod, to_pod = await asyncio.open_connection(sock=await dial(port), limit=_CHUNK_BYTES)
         except ConnectionRefusedError:
-            if find_reply("/") is None:
+            if get_answer().behavior is None:
                 raise
         else:
             await _relay(reader, send, from_pod, to_pod)
             return
-    if find_reply("/") is None:
+    answer = get_answer()
+    if answer.behavior is None:
+        reason = "" if answer.refusal is None else f" of the pod, because {answer.refusal}"
         message = (
-            f"nothing answers on port {port}; to describe the replies of a running container, add an http entry to a "
-            f'ContainerBehavior, as in set_behavior(http=[{{"port": {port}, "body": "ok"}}]), or run it as a local '
-            "program"
+            f"nothing answers on port {port}{reason}; to describe the replies of a running container, add an http "
+            f'entry to a ContainerBehavior, as in set_behavior(http=[{{"port": {port}, "body": "ok"}}]), or run it as '
+            "a local program"
         )
         runtime.warn(f"pod/{get_name(pod)}", message)  # kr8s never shows the error.
         raise ConnectionRefusedError(f"connection refused: {message}")
     try:
-        while await _answer_request(reader, send, find_reply):
-            pass
-    except ValueError, asyncio.IncompleteReadError:
+        await _answer_requests(reader, send, port, get_answer)
+    except HttpProcessingError:
         await send(_BAD_REQUEST)
 
 
@@ -73,38 +80,28 @@ async def _upload(reader: asyncio.StreamReader, to_pod: asyncio.StreamWriter) ->
         pass
 
 
-async def _answer_request(
-    reader: asyncio.StreamReader, send: Sender, find_reply: Callable[[str], HttpReply | None]
-) -> bool:
-    """Answer one HTTP request, and return whether another may follow. Raise ValueError if it is malformed."""
-    line = await reader.readline()
-    if not line:
-        return False
-    request = _REQUEST_LINE.fullmatch(line.decode("latin-1"))
-    if request is None:
-        raise ValueError("not an HTTP request")
-    method, target, minor_version = request.groups()
-    headers = dict.fromkeys((b"connection", b"content-length", b"expect", b"transfer-encoding"), b"")
-    while line := (await reader.readline()).strip():
-        name, _, value = line.lower().partition(b":")
-        if name in headers:
-            headers[name] = value.strip()
-    if headers[b"expect"] == b"100-continue":
-        await send(b"HTTP/1.1 100 Continue\r\n\r\n")
-    if headers[b"transfer-encoding"]:
-        while size := int((await reader.readline()).partition(b";")[0], 16):
-            await _discard(reader, size + len(b"\r\n"))
-        while (await reader.readline()).strip():  # trailers
-            pass
-    else:
-        await _discard(reader, int(headers[b"content-length"] or 0))
-    reply = find_reply(target)
-    if reply is None:  # The container has exited.
-        return False
-    await send(reply.format_head() + (b"" if method == "HEAD" else reply.body))
-    return minor_version == "1" and headers[b"connection"] != b"close"
-
-
-async def _discard(reader: asyncio.StreamReader, size: int) -> None:
-    while size:
-        size -= len(await reader.readexactly(min(size, _CHUNK_BYTES)))
+async def _answer_requests(
+    reader: asyncio.StreamReader, send: Sender, port: int, get_answer: Callable[[], PortAnswer]
+) -> None:
+    """Answer HTTP requests until the connection ends. Raise HttpProcessingError if one is malformed."""
+    loop = asyncio.get_running_loop()
+    parser = HttpRequestParser(BaseProtocol(loop), loop, _UNREAD_BODY_LIMIT, auto_decompress=False)
+    pending: deque[tuple[RawRequestMessage, StreamReader]] = deque()
+    while data := await reader.read(_CHUNK_BYTES):
+        for request, body in parser.feed_data(data)[0]:
+            pending.append((request, body))
+            if request.headers.get(hdrs.EXPECT, "").lower() == "100-continue" and not body.is_eof():
+                await send(b"HTTP/1.1 100 Continue\r\n\r\n")
+        while pending:
+            request, body = pending[0]
+            body.read_nowait()  # No reply depends on the body, so discard it.
+            if not body.is_eof():
+                break
+            pending.popleft()
+            behavior = get_answer().behavior
+            if behavior is None:  # The container has exited.
+                return
+            reply = behavior.get_reply(port, request.path)
+            await send(reply.format_head() + (b"" if request.method == "HEAD" else reply.body))
+            if request.should_close or request.version < HttpVersion11:
+                return

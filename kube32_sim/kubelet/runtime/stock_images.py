@@ -47,6 +47,7 @@ class StockImage(NamedTuple):
         root_groups: The supplementary groups that /etc/group gives to root.
         owners: The user and group ID of each directory that does not belong to root.
         old_bash_tags: A regular expression for the start of the tags whose Bash is older than 5.2.
+        old_nslookup_tags: Likewise for the tags whose BusyBox has the `nslookup` from before version 1.29.
     """
 
     name: str
@@ -61,6 +62,7 @@ class StockImage(NamedTuple):
     root_groups: tuple[int, ...] = ()
     owners: Mapping[str, int] = {}
     old_bash_tags: str = ""
+    old_nslookup_tags: str = ""
     unknown_variables: tuple[str, ...] = ()
     omitted_utilities: tuple[str, ...] = ()
     user: int = 0
@@ -77,8 +79,12 @@ class StockImage(NamedTuple):
 
     def has_old_bash(self, reference: str) -> bool:
         """Return whether the tag in a reference to this image is one whose Bash is older than 5.2."""
-        tag = reference.partition("@")[0].partition(":")[2]
-        return bool(self.old_bash_tags and re.match(self.old_bash_tags, tag))
+        return _has_tag(reference, self.old_bash_tags)
+
+    def has_strict_nslookup(self, reference: str) -> bool:
+        """Return whether a reference to this image is known to have the `nslookup` of BusyBox 1.29 or later."""
+        has_only_digest = "@" in reference and not _has_tag(reference, ".")
+        return self.toolset == "busybox" and not has_only_digest and not _has_tag(reference, self.old_nslookup_tags)
 
     def lacks_shell(self, program: str) -> bool:
         """Return whether a name or a path in a standard directory is that of a shell which the image does not have."""
@@ -86,6 +92,10 @@ class StockImage(NamedTuple):
         if name not in SHELL_NAMES or (directory and directory not in DEFAULT_PATH.split(":")):
             return False
         return not any(path == program if directory else path.endswith(f"/{name}") for path in self.shells)
+
+
+def _has_tag(reference: str, pattern: str) -> bool:
+    return bool(pattern and re.match(pattern, reference.partition("@")[0].partition(":")[2]))
 
 
 NOBODY = 65534
@@ -113,6 +123,7 @@ _BUSYBOX = StockImage(
     group_names={0: "root", 10: "wheel", NOBODY: "nobody"},
     root_groups=(10,),
     owners={"/home": NOBODY, "/usr/sbin": 1, "/var/www": 33},
+    old_nslookup_tags=r"1\.(1\d|2[0-8])\b",
     omitted_utilities=("curl", "pgrep"),  # Only Alpine's build of BusyBox has `pgrep -u`.
 )
 _LINUX_DIRECTORIES = (
@@ -139,6 +150,7 @@ _ALPINE = StockImage(
     user_names=_USER_NAMES,
     group_names={0: "root", **_ALPINE_ROOT_GROUPS, 65533: "nogroup", NOBODY: "nobody"},
     root_groups=tuple(_ALPINE_ROOT_GROUPS),
+    old_nslookup_tags=r"2\.|3\.(\d|10|11\.[0-2])\b",  # Alpine kept the old one in its build until 3.11.3.
     omitted_utilities=("curl",),
 )
 _BASH = _ALPINE._replace(
@@ -146,6 +158,7 @@ _BASH = _ALPINE._replace(
     shells={**_ALPINE.shells, "/usr/local/bin/bash": "bash"},
     command=("bash",),
     old_bash_tags=r"[34]\b|5\.[01]\b",
+    old_nslookup_tags=r"[34]\b|5\.0\b",  # These may have been built on an old Alpine.
     unknown_variables=("_BASH_BASELINE", "_BASH_BASELINE_PATCH", "_BASH_COMMIT", "_BASH_LATEST_PATCH", "_BASH_VERSION"),
 )
 _DEBIAN = StockImage(

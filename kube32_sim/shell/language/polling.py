@@ -9,7 +9,8 @@ from math import inf
 from kube32_sim.shell.language.state import Shell
 from kube32_sim.shell.system.streams import FileStream, PipeReader, PipeWriter
 
-# A skipped round prints nothing. So a loop that prints first runs this many rounds, for whoever reads its log.
+# A skipped round prints nothing. So a loop that prints first runs this many rounds, for whoever reads its log. After
+# that, it skips only to the end of an advance, and only if that is more than this many rounds away.
 _PRINTED_ROUNDS = 300
 # Nothing announces a change to a mounted ConfigMap or Secret. A kubelet updates those about this often.
 _FILE_CHECK_SECONDS = 60
@@ -41,13 +42,22 @@ class Poller:
         is_repeated = self._state == self._capture_state()
         self._repeated_rounds += is_repeated
         self._instant_rounds = 0 if period else self._instant_rounds + 1
-        must_print = kernel.console_writes != self._console_writes and self._repeated_rounds < _PRINTED_ROUNDS
-        if is_repeated and not must_print and self._is_alone():
-            await self._skip_rounds(period)
+        has_printed = kernel.console_writes != self._console_writes
+        until = self._find_end_of_silence(period) if has_printed else inf
+        if is_repeated and until is not None and self._is_alone():
+            await self._skip_rounds(period, until)
         elif self._instant_rounds > _INSTANT_ROUNDS:
             await process.sleep(1)
         self._state = self._capture_state()
         self._begin_round()
+
+    def _find_end_of_silence(self, period: float) -> float | None:
+        """Return the Unix time until which a loop that prints may skip rounds, or None if it must run the next one."""
+        process = self._shell.process
+        network = process.kernel.container.network
+        assert network is not None
+        is_long_advance = network.advance_end - process.meter.now > _PRINTED_ROUNDS * (period or 1)
+        return network.advance_end - period if is_long_advance and self._repeated_rounds >= _PRINTED_ROUNDS else None
 
     def _begin_round(self) -> None:
         process = self._shell.process
@@ -72,12 +82,12 @@ class Poller:
             (shell.options, dict(shell.functions), dict(shell.traps)),
         )
 
-    async def _skip_rounds(self, period: float) -> None:
+    async def _skip_rounds(self, period: float, until: float) -> None:
         process = self._shell.process
         kernel = process.kernel
         start = process.meter.now
         uses_files = kernel.access.calls != self._file_calls
         kernel.watch_files()
-        await process.suspend(kernel.file_change, start + _FILE_CHECK_SECONDS if uses_files else inf)
+        await process.suspend(kernel.file_change, min(until, start + _FILE_CHECK_SECONDS) if uses_files else until)
         if period:
             await process.sleep((start - process.meter.now) % period)

@@ -24,6 +24,7 @@ class Image(NamedTuple):
             each simulated program is taken to be in /bin, /usr/bin and /usr/local/bin.
         absent_programs: Names that none of the image's directories has, such as `bash` in Alpine.
         has_old_bash: Whether its Bash is older than 5.2, or None if that is unknown.
+        has_strict_nslookup: Its `nslookup` is that of BusyBox 1.29 or later, which fails for a name that is not full.
         user_names, group_names: The accounts that are known, by ID. None is an account that only some tags have. If
             `programs` is known, the image has no other accounts from the ID 1000 up.
     """
@@ -33,6 +34,7 @@ class Image(NamedTuple):
     programs: frozenset[str] | None = None
     absent_programs: frozenset[str] = frozenset()
     has_old_bash: bool | None = None
+    has_strict_nslookup: bool = False
     user_names: Mapping[int, str | None] = {0: "root"}
     group_names: Mapping[int, str | None] = {0: "root"}
 

@@ -1,6 +1,6 @@
 """What a container's clients can know about the cluster's network. No packet is sent."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import NamedTuple, Protocol
 
 CLIENTS = ("curl", "nc", "nslookup", "wget")
@@ -22,7 +22,7 @@ class Destination(NamedTuple):
         addresses: Empty if the name does not resolve.
         problem: Which Service a connection needs and why it fails, or None if it succeeds.
         response: None if it is unknown.
-        is_misaddressed: The problem is that no Service has the name, or that the Service lacks the port.
+        is_misaddressed: The problem is that no Service has the name, or that the Service or its pod lacks the port.
     """
 
     name: str
@@ -43,6 +43,14 @@ class Network(Protocol):
     nameserver: str
     version: int
     watchers: dict[Callable[[], None], None]
+
+    @property
+    def searches(self) -> Sequence[str] | None:
+        """The domains that the container's resolver appends to a name, or None if it asks another server."""
+
+    @property
+    def advance_end(self) -> float:
+        """The Unix time to which the clock is being advanced. It is not in the future if no advance is in progress."""
 
     def find(self, host: str, port: int | None, path: str | None) -> Destination | None:
         """Resolve a host, connect to a TCP port if there is one, and request a path if there is one.

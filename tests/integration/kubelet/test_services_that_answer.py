@@ -3,7 +3,7 @@
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.client import CONFIG_MAPS, NAMESPACES, SECRETS, SERVICES, Resource
+from kube32_sim.client import CONFIG_MAPS, NAMESPACES, NODES, SECRETS, SERVICES, Resource
 from kube32_sim.features.why.diagnosis import PodDiagnoser
 from tests.support.objects import service
 from tests.support.pod_cluster import PodCluster, container, running_pod_cluster
@@ -24,7 +24,7 @@ async def add_service(pods: PodCluster, name: str = "web", **spec) -> str:
 
 
 async def add_server(pods: PodCluster, name: str = "server", *, is_ready: bool = True, **spec) -> None:
-    main = container("server", ports=[{"name": "http", "containerPort": 8080}])
+    main = container("server", ports=[{"name": "http", "containerPort": 8080}, {"containerPort": 81}])
     gates = [] if is_ready else [{"conditionType": "example.com/ready"}]
     await pods.create(main, name=name, metadata={"labels": {"app": "web"}}, readinessGates=gates, **spec)
 
@@ -71,7 +71,76 @@ async def test_bare_name_is_resolved_in_the_pods_own_namespace(pods):
     await pods.client.create(NAMESPACES, "", {"metadata": {"name": "other"}})
     await pods.client.create(SERVICES, "other", service("db", {"app": "db"}))
     assert await run(pods, "nc -z db.other 80") == Execution("", 1)
-    assert (await execute(pods, "nc -z db 80")).code == 127
+    assert await execute(pods, "nc -z db 80") == Execution("nc: bad address 'db'\n", 1)
+
+
+@pytest.mark.parametrize("host", ["database", "database.default"])
+async def test_init_container_waits_for_a_short_name_until_its_service_exists(pods, host):
+    await pods.create(initContainers=[script(f"until nc -z {host} 80; do sleep 2; done", "wait")], wait=DAY)
+    assert await describe_problem(pods) == (
+        "init container wait waits for database.default.svc.cluster.local, which is the name of no Service"
+    )
+    await add_server(pods)
+    await pods.client.create(SERVICES, "default", service("database", {"app": "web"}))
+    await pods.advance(2)
+    assert await pods.get_state() == "Running"
+
+
+async def test_wait_for_a_short_name_is_given_up_once_an_operator_may_create_its_service(pods):
+    names = {"plural": "clusters", "kind": "Cluster"}
+    version = {"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": {"type": "object"}}}
+    spec = {"group": "example.com", "scope": "Namespaced", "names": names, "versions": [version]}
+    definitions = Resource("apiextensions.k8s.io", "v1", "customresourcedefinitions")
+    await pods.client.create(definitions, "", {"metadata": {"name": "clusters.example.com"}, "spec": spec})
+    await pods.create(initContainers=[script("until nc -z db-rw 80 2>/dev/null; do sleep 2; done", "wait")], wait=60)
+    assert await pods.get_state("wait") == "Running"
+    database = {"apiVersion": "example.com/v1", "kind": "Cluster", "metadata": {"name": "db"}}
+    await pods.client.create(Resource("example.com", "v1", "clusters"), "default", database)
+    await pods.advance(2)
+    assert await pods.get_state() == "Running"
+
+
+async def test_wait_for_a_short_name_is_given_up_once_a_node_has_it(pods):
+    await pods.create(initContainers=[script("until nc -z edge 80 2>/dev/null; do sleep 2; done", "wait")], wait=60)
+    await pods.client.create(NODES, "", {"metadata": {"name": "edge"}})
+    await pods.advance(2)
+    assert await pods.get_state() == "Running"
+
+
+@pytest.mark.parametrize(
+    "spec",
+    [
+        {"dnsConfig": {"searches": ["corp.example.com"]}},
+        {"hostNetwork": True, "dnsPolicy": "ClusterFirstWithHostNet"},
+        {"hostAliases": [{"ip": "192.0.2.1", "hostnames": ["db"]}]},
+    ],
+)
+async def test_short_name_that_may_resolve_elsewhere_is_not_simulated(pods, spec):
+    assert (await run(pods, "nc -z db 80", **spec)).code == 127
+
+
+@pytest.mark.parametrize(
+    ("image", "code"),
+    [
+        ("busybox", 1),
+        ("busybox:1.29", 1),
+        ("busybox:1.36.1-musl", 1),
+        ("alpine:3.20", 1),
+        ("busybox:1.28.4", 0),
+        (f"busybox@sha256:{'0' * 64}", 0),
+        ("alpine:3.10", 0),
+        ("example.com/tools", 0),
+    ],
+)
+async def test_nslookup_of_a_short_name_fails_since_busybox_1_29(pods, image, code):
+    await add_service(pods)
+    assert await run(pods, "nslookup web >/dev/null", image) == Execution("", code)
+
+
+async def test_why_advises_the_full_name_for_nslookup(pods):
+    await add_service(pods)
+    await pods.create(initContainers=[script("until nslookup web; do sleep 2; done", "wait")], wait=10)
+    assert (await describe_problem(pods)).endswith("the full one: use web.default.svc.cluster.local")
 
 
 @pytest.mark.parametrize(
@@ -84,6 +153,23 @@ async def test_bare_name_is_resolved_in_the_pods_own_namespace(pods):
         ("nc -z missing.default.svc 80", 1, "nc: bad address 'missing.default.svc'\n"),
         ("nslookup empty | grep Name", 0, "Name:\tempty.default.svc.cluster.local\n"),
         ("nslookup missing.default.svc.cluster.local >/dev/null", 1, ""),
+        ("nslookup web.default.svc.cluster.local. >/dev/null", 0, ""),
+        ("nslookup web.default | grep -e Name -e find", 0, "** server can't find web.default: NXDOMAIN\n"),
+        ("nslookup web | grep -c NXDOMAIN", 0, "2\n"),
+        ("nc -z -w 2s web 80", 1, "nc: invalid number '2s'\n"),
+        ("wget -T 1.5 web", 1, "wget: invalid number '1.5'\n"),
+        ("wget http://web:/", 1, "wget: bad port ''\n"),
+        ("wget http://web:99999/", 1, "wget: bad port '99999'\n"),
+        ("wget db:81", 1, "wget: bad address 'db:81'\n"),
+        ("wget -q web:0 2>/dev/null", 1, ""),
+        ("wget --spider web 2>&1 | sed 's/(.*)/(IP)/'", 0, "Connecting to web (IP)\nremote file exists\n"),
+        (
+            "wget web 2>&1 | tail -n 3",
+            0,
+            "saving to 'index.html'\n"
+            "index.html           100% |********************************|     5  0:00:00 ETA\n"
+            "'index.html' saved\n",
+        ),
         ("wget -q web && cat index.html", 0, "fine\n"),
         ("wget -q web; wget -q web", 1, "wget: can't open 'index.html': File exists\n"),
         ("wget -q --spider --timeout 10 --tries=1 'web/?a=b' && test ! -e index.html", 0, ""),
@@ -111,6 +197,13 @@ async def test_busybox_clients(pods, command, code, output):
         ("curl --silent --output /dev/null --write-out '%{http_code}\\n' web/other", 0, "404\n"),
         ("curl -sw '%{http_code}' web:81", 7, "000"),
         ("curl -s --retry 5 web:81", 7, ""),
+        ("curl -s --max-time 5s web", 2, "curl: option --max-time: expected a proper numerical parameter\n"),
+        ("curl --retry 1.5 web 2>/dev/null", 2, ""),
+        ("curl -s -m 1.5 --connect-timeout .5 http://web:/", 0, "fine\n"),
+        ("curl 'http://web/a b'", 3, "curl: (3) URL using bad/illegal format or missing URL\n"),
+        ("curl -s http://:80/", 3, ""),
+        ("curl -s web:http", 3, ""),
+        ("curl -sv web:81 2>&1 | grep -c 'Connection refused'", 0, "1\n"),
         ("curl missing.default.svc", 6, "curl: (6) Could not resolve host: missing.default.svc\n"),
     ],
 )
@@ -129,7 +222,20 @@ async def test_curl_retries_with_a_growing_delay(pods):
     ("command", "image"),
     [
         ("wget example.com", "busybox"),
-        ("nc -z missing 80", "busybox"),
+        ("nc -z missing.nowhere 80", "busybox"),
+        ("nc -z kube-dns.kube-system 53", "busybox"),
+        ("nc -z linux-0 10250", "busybox"),
+        ("nc -z ip6-localhost 80", "busybox"),
+        ("nc -z 0 80", "busybox"),
+        ("echo 192.0.2.1 db >>/etc/hosts; nc -z db 80", "busybox"),
+        ("wget 'web/a b'", "busybox"),
+        ("nc -z -w 2s web 80", "example.com/tools"),
+        ("wget http://web:/", "example.com/tools"),
+        ("until wget --spider web 2>&1 | grep -q 'Remote file exists'; do sleep 2; done", "example.com/tools"),
+        ("until curl -sv web 2>&1 | grep -q Connected; do sleep 2; done", CURL),
+        ("until curl -sv web 2>/tmp/log; grep -q Connected /tmp/log; do sleep 2; done", CURL),
+        ('until curl -m "$SECONDS_TO_WAIT" web; do sleep 2; done', CURL),
+        ("curl 'web/{a,b}'", CURL),
         ("nc -z localhost 80", "busybox"),
         ("nc -z 192.0.2.1 80", "busybox"),
         ("nslookup kube-dns.kube-system.svc", "busybox"),
@@ -187,7 +293,9 @@ async def test_headless_service_leads_to_its_ready_pods_on_any_port(pods):
     assert (await run(pods, "nslookup web")).code == 1
     await add_server(pods, "a", hostname="a", subdomain="web")
     assert await execute(pods, "wget -qO- web:8080; wget -qO- a.web:8080") == Execution("fine\nfine\n", 0)
-    assert (await pods.get_status("a"))["podIP"] in (await execute(pods, "nslookup a.web.default.svc")).output
+    assert (await pods.get_status("a"))["podIP"] in (
+        await execute(pods, "nslookup a.web.default.svc.cluster.local")
+    ).output
     assert await execute(pods, "nc -z b.web 8080") == Execution("nc: bad address 'b.web'\n", 1)
 
 
@@ -231,13 +339,13 @@ async def test_service_without_a_selector_follows_the_endpoints_that_a_user_wrot
         'until [ "$(wget -qO- web)" = fine ]; do sleep 2; done',
     ],
 )
-async def test_waiting_loop_costs_nothing_and_resumes_on_its_beat(pods, loop):
+async def test_waiting_loop_is_skipped_and_resumes_on_its_beat(pods, loop):
     await pods.set_behavior(match={"container": "server"}, http=HTTP)
     await add_service(pods)
     await pods.create(script(loop), restartPolicy="Never", wait=1000)
     steps = count_steps(pods)
     await pods.advance(30 * DAY + 0.5)
-    assert count_steps(pods) == steps
+    assert count_steps(pods) - steps < 100  # A loop that prints runs the last round of an advance.
     await add_server(pods)
     await pods.expect_exit("Completed:0", after=1.5)
 
@@ -246,6 +354,24 @@ async def test_waiting_loop_logs_its_first_rounds(pods):
     await add_service(pods)
     await pods.create(script("until nc -z web 80; do echo waiting; sleep 2; done"), wait=599)
     assert await pods.read_log() == "waiting\n" * 300
+
+
+async def test_log_of_a_loop_continues_after_a_long_advance(pods):
+    await add_website(pods)
+    await pods.create(script("while true; do wget -qO- http://web; sleep 2; done"), wait=DAY + 1)
+    before = await pods.read_log()
+    await pods.advance(20)
+    assert await pods.read_log() == before + "fine\n" * 10
+
+
+async def test_loop_that_prints_skips_no_round_outside_an_advance(pods):
+    await add_website(pods)
+    await pods.create(script("while true; do wget -qO- http://web; sleep 1; done"))
+    clock = pods.cluster.clock
+    until = clock.now() + 700
+    while await clock.step(until):
+        pass
+    assert await pods.read_log() == "fine\n" * 701
 
 
 @pytest.mark.parametrize("body", [":", "i=$((i + 1))"])

@@ -85,7 +85,7 @@ class ContainerShell:
         record = self._record
         if record.shell is None and record.is_running:
             if self._runner.network is not None:
-                self._network = ContainerNetwork(self._runner.network, self._owner.pod)
+                self._network = ContainerNetwork(self._runner.network, self._owner)
             record.shell = create_shell_state(self._owner, record, self._runner.budget, inputs, self._network)
             if record.has_unknown_files:
                 record.shell.add_unknown_writer()

@@ -66,7 +66,7 @@ def create_shell_state(
         if mount.volume.is_stale:
             lazy_volumes[mount.volume] = LazyVolume(entry["name"])
         mounts.append(mount)
-    image = Image() if stock is None else _describe_image(stock.name, has_old_bash=stock.has_old_bash(spec["image"]))
+    image = Image() if stock is None else _describe_image(stock, spec["image"])
     user = _find_user(pod, spec, record, stock, image)
     variables = _list_runtime_variables(pod, spec, stock, image, user) | environment.variables
     has_stand_in = record.behavior is not None and record.behavior.script is not None
@@ -94,8 +94,14 @@ def create_shell_state(
     return ShellState(container, environment.variables, root, kubelet_files, lazy_volumes)
 
 
+def _describe_image(stock: StockImage, reference: str) -> Image:
+    return _describe_any_tag(stock.name)._replace(
+        has_old_bash=stock.has_old_bash(reference), has_strict_nslookup=stock.has_strict_nslookup(reference)
+    )
+
+
 @cache
-def _describe_image(name: str, *, has_old_bash: bool) -> Image:
+def _describe_any_tag(name: str) -> Image:
     stock = next(image for image in STOCK_IMAGES if image.name == name)
     shells = {posixpath.basename(path) for path in stock.shells}
     utilities = (name for name in list_simulated_programs() if name not in SHELL_NAMES)
@@ -104,7 +110,6 @@ def _describe_image(name: str, *, has_old_bash: bool) -> Image:
         toolset=stock.toolset,
         programs=frozenset((*stock.shells, *chain.from_iterable(map(stock.list_utility_paths, utilities)))),
         absent_programs=frozenset(SHELL_NAMES) - shells,
-        has_old_bash=has_old_bash,
         user_names=stock.user_names,
         group_names=stock.group_names,
     )

@@ -1,43 +1,61 @@
 """Decide from the cluster's objects where a script's request leads, as CoreDNS and kube-proxy would."""
 
+import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.clock.timers import Callback
-from kube32_sim.apimachinery.group_resources import ENDPOINT_SLICES, PODS, SERVICES
+from kube32_sim.apimachinery.group_resources import CRDS, ENDPOINT_SLICES, NAMESPACES, NODES, PODS, SERVICES
 from kube32_sim.apimachinery.meta import get_name, get_nested
 from kube32_sim.apimachinery.output.terminal import pluralize
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apis.discovery.endpoint_slices import SERVICE_LABEL
-from kube32_sim.apis.discovery.endpoints import resolve_active_pod_endpoints, selects_pods
-from kube32_sim.apis.sim import GROUP
-from kube32_sim.apis.sim.container_behaviors import PLURAL, HttpReply
+from kube32_sim.apis.discovery.endpoints import resolve_pod_endpoints, selects_pods
 from kube32_sim.kubelet.runtime.network_files import CLUSTER_DNS, build_resolver, list_hostnames
+from kube32_sim.kubelet.runtime.pod_handle import PodHandle
+from kube32_sim.kubelet.runtime.ports import PortAnswer
+from kube32_sim.kubelet.runtime.volumes import SANDBOX_FILES
 from kube32_sim.shell import Destination, Response
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
 
 _DOMAIN = ".svc.cluster.local"
-
-ReplyFinder = Callable[[str, int, str], HttpReply | None]
-"""Takes a pod's UID, a port and a path, and returns the pod's reply if that is known."""
+# A real cluster has add-ons there, such as kube-dns, which the simulator lacks.
+_ADD_ON_NAMESPACE = "kube-system"
+# `NAME` or `NAME.NAMESPACE`. Resolvers take a word such as `0` or `0x7f000001` for an address.
+_SHORT_NAME = re.compile(r"(?!(\d+|0x[\da-f]+)$)[\w-]+(\.[\w-]+)?")
 
 
 class _Endpoint(NamedTuple):
-    """An entry of an EndpointSlice. `ports` has the number of each TCP port, by its name in the Service."""
+    """An entry of an EndpointSlice.
+
+    Attributes:
+        is_draining: Its pod is terminating, but still serves.
+        ports: The number of each TCP port, by its name in the Service.
+    """
 
     address: str
     hostname: str | None
+    node: str | None
     pod_uid: str
     is_ready: bool
+    is_draining: bool
     ports: Mapping[str, int]
 
     @classmethod
     def parse(cls, entry: JsonObject, ports: Mapping[str, int]) -> _Endpoint:
-        is_ready = get_nested(entry, "conditions.ready") is not False
-        uid = get_nested(entry, "targetRef.uid") or ""
-        return cls(entry["addresses"][0], entry.get("hostname"), uid, is_ready, ports)
+        conditions = entry.get("conditions") or {}
+        return cls(
+            address=entry["addresses"][0],
+            hostname=entry.get("hostname"),
+            node=entry.get("nodeName"),
+            pod_uid=get_nested(entry, "targetRef.uid") or "",
+            is_ready=conditions.get("ready") is not False,
+            is_draining=bool(conditions.get("terminating")) and conditions.get("serving") is not False,
+            ports=ports,
+        )
 
     def has_name(self, label: str) -> bool:
         return label in (self.hostname, self.address.replace(".", "-").replace(":", "-"))
@@ -45,11 +63,23 @@ class _Endpoint(NamedTuple):
 
 @dataclass
 class _Service:
-    """A Service that a script has asked for. `readers` are told when its endpoints may have changed."""
+    """A Service that a script has asked for.
+
+    Attributes:
+        readers: They are told when its endpoints or their answers may have changed.
+        asked_pods: The UIDs of the pods whose answers the readers have got.
+    """
 
     obj: JsonObject
     endpoints: Sequence[_Endpoint] | None = None
     readers: dict[ContainerNetwork, None] = field(default_factory=dict)
+    asked_pods: set[str] = field(default_factory=set)
+
+    def notify_readers(self) -> None:
+        readers, self.readers = self.readers, {}
+        self.asked_pods.clear()
+        for reader in readers:
+            reader.note_change()
 
     @property
     def is_headless(self) -> bool:
@@ -68,6 +98,7 @@ class ClusterNetwork:
     """The Services that scripts have asked for, with their endpoints. Each is kept until it may have changed.
 
     Args:
+        answer_port: Takes a pod's UID and a port.
         computes_endpoints: The stored EndpointSlices of a Service with a selector are current only if a client has
             just read them, as under the `kube32` profile.
 
@@ -75,14 +106,17 @@ class ClusterNetwork:
         readers: The running containers that have made a request.
     """
 
-    def __init__(self, store: Store, find_reply: ReplyFinder, *, computes_endpoints: bool) -> None:
-        self.find_reply = find_reply
+    def __init__(
+        self, store: Store, answer_port: Callable[[str, int], PortAnswer], *, computes_endpoints: bool
+    ) -> None:
+        self.answer_port = answer_port
         self.readers: dict[ContainerNetwork, None] = {}
         self._store = store
         self._computes_endpoints = computes_endpoints
         self._services: dict[str, _Service] = {}
         self._keys_by_address: dict[str, str] | None = None
-        store.subscribe(self._forget_all, [SERVICES, (GROUP, PLURAL)])
+        self._stop_following_names: Callback | None = None
+        store.subscribe(self._forget_all, [SERVICES])
         store.subscribe(self._forget_endpoints, [PODS, ENDPOINT_SLICES])
 
     def find_service(self, key: str) -> _Service | None:
@@ -103,6 +137,26 @@ class ClusterNetwork:
             service.endpoints = list(self._compute_endpoints(service) if is_computed else self._read_slices(service))
         return service.endpoints
 
+    def is_unclaimed(self, host: str, namespace: str) -> bool:
+        """Return whether a short name that has no Service in a namespace would not resolve on a real cluster either."""
+        store = self._store
+        self._stop_following_names = self._stop_following_names or store.subscribe(self._on_possible_claim)
+        if namespace == _ADD_ON_NAMESPACE or store.get(NAMESPACES, namespace) is None or store.get(NODES, host):
+            return False
+        # The operator of a custom resource, which is not run, may create the Service.
+        names = (crd.name.partition(".") for crd in store.list(CRDS))
+        return not any(store.count_in_namespace((group, plural), namespace) for plural, _, group in names)
+
+    def _on_possible_claim(self, event: Event) -> None:
+        group, plural = resource = event.stored.group_resource
+        if event.type == "ADDED" and (resource == NODES or self._store.get(CRDS, f"{plural}.{group}")):
+            self._forget_all(event)
+
+    def outdate_answers(self, pod_uid: str) -> None:
+        for service in self._services.values():
+            if pod_uid in service.asked_pods:
+                service.notify_readers()
+
     def remove_reader(self, reader: ContainerNetwork) -> None:
         if reader in self.readers:
             del self.readers[reader]
@@ -111,9 +165,11 @@ class ClusterNetwork:
 
     def _compute_endpoints(self, service: _Service) -> Iterator[_Endpoint]:
         for stored in filter(service.depends_on, self._store.list(PODS, service.obj["metadata"]["namespace"])):
-            for entry in resolve_active_pod_endpoints(service.obj, stored.get_object()):
+            pod = stored.get_object()
+            for entry in resolve_pod_endpoints(service.obj, pod):
                 ports = {name: number for name, number, protocol, _ in entry.ports if protocol == "TCP"}
-                yield _Endpoint.parse(entry.endpoint, ports)
+                endpoint = _Endpoint.parse(entry.endpoint, ports)
+                yield endpoint._replace(is_ready=False, is_draining=entry.serving) if is_terminating(pod) else endpoint
 
     def _read_slices(self, service: _Service) -> Iterator[_Endpoint]:
         slices = self._store.list(ENDPOINT_SLICES, service.obj["metadata"]["namespace"])
@@ -122,6 +178,9 @@ class ClusterNetwork:
             yield from (_Endpoint.parse(entry, ports) for entry in obj.get("endpoints") or () if entry.get("addresses"))
 
     def _forget_all(self, event: Event) -> None:
+        if self._stop_following_names is not None:
+            self._stop_following_names()
+            self._stop_following_names = None
         self._services.clear()
         self._keys_by_address = None
         for reader in tuple(self.readers):
@@ -131,9 +190,7 @@ class ClusterNetwork:
         for service in self._services.values():
             if any(map(service.depends_on, filter(None, (event.stored, event.previous)))):
                 service.endpoints = None
-                readers, service.readers = service.readers, {}
-                for reader in readers:
-                    reader.note_change()
+                service.notify_readers()
 
 
 class ContainerNetwork:
@@ -141,15 +198,22 @@ class ContainerNetwork:
 
     nameserver = CLUSTER_DNS
 
-    def __init__(self, cluster: ClusterNetwork, pod: JsonObject) -> None:
+    def __init__(self, cluster: ClusterNetwork, owner: PodHandle) -> None:
+        pod = owner.pod
         self.version = 0
         self.watchers: dict[Callback, None] = {}
         self._cluster = cluster
+        self._owner = owner
+        self._node = pod["spec"].get("nodeName")
         resolver = build_resolver(pod)
         uses_cluster_dns = resolver is not None and resolver.servers[:1] == [CLUSTER_DNS]
-        self._searches = resolver.searches if resolver and uses_cluster_dns else None
+        self.searches = resolver.searches if resolver and uses_cluster_dns else None
         aliases = (name for alias in pod["spec"].get("hostAliases") or () for name in alias.get("hostnames") or ())
         self._names_in_hosts_file = ("localhost", *list_hostnames(pod), *aliases)
+
+    @property
+    def advance_end(self) -> float:
+        return self._owner.clock.advance_end
 
     def close(self) -> None:
         self._cluster.remove_reader(self)
@@ -167,11 +231,12 @@ class ContainerNetwork:
         if service := self._cluster.find_by_address(host):
             return self._connect(host, service, None, port, path)
         # A name has an empty label if a script could not find out its namespace, as in a pod without a token.
-        if self._searches is None or ".." in host:
+        if self.searches is None or ".." in host:
             return None
         missing = None
+        tried = []
         # A name with a final dot is absolute, and so matches nothing once a search domain is appended to it.
-        for name in (*(f"{host}.{domain}" for domain in self._searches), host.removesuffix(".")):
+        for name in (*(f"{host}.{domain}" for domain in self.searches), host.removesuffix(".")):
             labels = name.removesuffix(_DOMAIN).split(".")
             if not name.endswith(_DOMAIN) or len(labels) not in (2, 3):
                 continue
@@ -185,7 +250,23 @@ class ContainerNetwork:
                     return destination
                 if service.is_headless:
                     missing = missing or destination
+            elif not pod_label:
+                tried.append((name, namespace))
+        if missing is None and tried and self._is_unknown_short_name(host, [namespace for _, namespace in tried]):
+            return _describe_missing_service(tried[0][0])
         return missing or _describe_missing_service(host)
+
+    def _is_unknown_short_name(self, host: str, namespaces: Sequence[str]) -> bool:
+        """Return whether a name that has no Service in any of `namespaces` certainly does not resolve."""
+        searches_elsewhere = not all(f".{domain}".endswith(".cluster.local") for domain in self.searches or ())
+        if searches_elsewhere or not _SHORT_NAME.fullmatch(host):
+            return False
+        # Read the file itself, because a script may have added the name. It is unknown if it is the node's.
+        sandbox = self._owner.record.volumes[SANDBOX_FILES].files
+        hosts = None if sandbox is None else sandbox.read_file("hosts")
+        if hosts is None or host.encode() in hosts.lower().split():
+            return False
+        return all(self._cluster.is_unclaimed(host, namespace) for namespace in namespaces)
 
     def _connect(
         self, name: str, service: _Service, pod_label: str | None, port: int | None, path: str | None
@@ -208,15 +289,48 @@ class ContainerNetwork:
         if not is_direct and port not in port_names:
             listed = ", ".join(map(str, port_names)) or "none"
             return fail(f"has no port {port} (its TCP ports: {listed})", is_misaddressed=True)
-        if not ready:
+        if is_direct:
+            targets = [(each, port) for each in ready if port]
+        else:
+            is_local = service.obj["spec"].get("internalTrafficPolicy") == "Local"
+            reachable = [each for each in endpoints if not is_local or each.node == self._node]
+            targets = _list_proxy_targets(reachable, port_names[port])
+            if not targets and _list_proxy_targets(endpoints, port_names[port]):
+                return fail(f"has internalTrafficPolicy Local, and no ready endpoint on the node {self._node}")
+        if not targets and not ready:
             return fail(f"has no ready endpoint: {_explain_no_endpoint(service.obj, endpoints, pod_label)}")
-        for endpoint in ready:
-            target_port = port if is_direct else endpoint.ports.get(port_names[port])
-            if target_port:
-                reply = None if path is None else self._cluster.find_reply(endpoint.pod_uid, target_port, path)
-                response = None if reply is None else Response(reply.status, reply.format_head(), reply.body)
-                return Destination(name, addresses, response=response)
-        return fail(f"has no ready endpoint on port {port}: no ready pod has a port with the name of its targetPort")
+        if not targets:
+            return fail(
+                f"has no ready endpoint on port {port}: no ready pod has a port with the name of its targetPort"
+            )
+        target_port, answer = self._choose_answer(service, targets, needs_reply=path is not None)
+        if answer.refusal is not None:
+            reason = f"leads to port {target_port} of a pod that refuses the connection, because {answer.refusal}"
+            return fail(reason, is_misaddressed=is_direct)
+        if path is None or answer.behavior is None:
+            return Destination(name, addresses)
+        reply = answer.behavior.get_reply(target_port, path)
+        return Destination(name, addresses, response=Response(reply.status, reply.format_head(), reply.body))
+
+    def _choose_answer(
+        self, service: _Service, targets: Sequence[tuple[_Endpoint, int]], *, needs_reply: bool
+    ) -> tuple[int, PortAnswer]:
+        """Return the port and answer of the first pod with a described reply, or else of the first that accepts."""
+        answers = []
+        for endpoint, port in targets:
+            service.asked_pods.add(endpoint.pod_uid)
+            answer = self._cluster.answer_port(endpoint.pod_uid, port)
+            if answer.behavior is not None or (answer.refusal is None and not needs_reply):
+                return port, answer
+            answers.append((port, answer))
+        return next(((port, answer) for port, answer in answers if answer.refusal is None), answers[0])
+
+
+def _list_proxy_targets(endpoints: Sequence[_Endpoint], port_name: str) -> list[tuple[_Endpoint, int]]:
+    """Return the endpoints and ports behind a cluster IP. Follows `CategorizeEndpoints` in `pkg/proxy/topology.go`."""
+    on_port = [each for each in endpoints if each.ports.get(port_name)]
+    usable = [each for each in on_port if each.is_ready] or [each for each in on_port if each.is_draining]
+    return [(each, each.ports[port_name]) for each in usable]
 
 
 def _list_cluster_ips(service: JsonObject) -> tuple[str, ...]:
@@ -231,8 +345,7 @@ def _list_tcp_ports(owner: JsonObject) -> list[JsonObject]:
 def _describe_missing_service(host: str) -> Destination | None:
     """Return the destination of a name that no Service has, or None if it may still resolve."""
     name = host + ".cluster.local" if host.endswith(".svc") else host.removesuffix(".")
-    # A real cluster has add-ons in kube-system, such as kube-dns, which the simulator lacks.
-    if not name.endswith(_DOMAIN) or name.endswith(f".kube-system{_DOMAIN}"):
+    if not name.endswith(_DOMAIN) or name.endswith(f".{_ADD_ON_NAMESPACE}{_DOMAIN}"):
         return None
     return Destination(name, (), f"{name}, which is the name of no Service", is_misaddressed=True)
 
