@@ -87,6 +87,7 @@ ALLOWED = {
     "kube32_sim/apiserver/authentication/client_certificates.py": {"kube32_sim.apimachinery.clock.real.RealClock"},
     "kube32_sim/apiserver/endpoints/non_resource.py": {"kube32_sim.apimachinery.clock.real.RealClock"},
     "kube32_sim/apiserver/endpoints/log_stream.py": {"call_later"},
+    "kube32_sim/apiserver/endpoints/port_forward.py": {"asyncio.wait_for", "call_later"},
     "kube32_sim/apiserver/endpoints/watch.py": {"kube32_sim.apimachinery.clock.real.RealClock", "asyncio.timeout"},
     "kube32_sim/testing/report.py": {"kube32_sim.apimachinery.clock.real.RealClock"},
     "kube32_sim/testing/kind/bootstrap.py": {"kube32_sim.apimachinery.clock.real.RealClock"},

@@ -314,7 +314,7 @@ async def test_behavior_script_replaces_an_unknown_entrypoint(pods: PodCluster) 
 
 
 async def test_behavior_script_that_is_not_simulated_is_named(pods: PodCluster) -> None:
-    await pods.set_behavior(script="curl http://db")
+    await pods.set_behavior(script="curl http://db.example.com")
     assert await pods.run_once(container()) == "NotSimulated:127"
     assert "its script from ContainerBehavior b is not run" in await pods.read_log()
 

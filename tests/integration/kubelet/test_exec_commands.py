@@ -118,7 +118,7 @@ async def test_endless_output_is_limited(cluster, http) -> None:
 
 
 async def test_attach_says_that_the_command_is_not_run(cluster, http) -> None:
-    await start_pod(cluster, "q", command=["curl", "http://db"], stdin=True, stdinOnce=True)
+    await start_pod(cluster, "q", command=["curl", "http://db.example.com"], stdin=True, stdinOnce=True)
     async with http.ws_connect(build_path(name="q", stdin=True), protocols=[V5]) as socket:
         await socket.send_bytes(b"\xff\x00")
         await cluster.advance("2s")

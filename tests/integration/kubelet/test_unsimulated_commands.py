@@ -34,7 +34,7 @@ def choose(pods: PodCluster, assumed: str) -> str:
     ("command", "reason"),
     [
         (["python", "app.py"], '"python"'),
-        (["sh", "-c", "curl http://db"], '"curl"'),
+        (["sh", "-c", "curl http://db.example.com"], '"curl"'),
         (["sh", "-c", "cp /app/plugins/* /shared"], "/app"),
         ([], "entrypoint"),
     ],
@@ -167,7 +167,7 @@ async def test_exec_that_needs_something_unknown_fails_and_says_so(image: str, t
 
 
 async def test_preview_assumes_even_if_the_server_fails(tmp_path: Path, run_cli: RunCommand) -> None:
-    template = {"spec": {"restartPolicy": "Never", "containers": [script("curl http://db")]}}
+    template = {"spec": {"restartPolicy": "Never", "containers": [script("curl http://db.example.com")]}}
     path = tmp_path / "job.json"
     path.write_text(json.dumps(manifest("Job", "j", spec={"template": template})))
     async with running_pod_cluster(on_unsimulated="fail") as pods:
@@ -180,7 +180,7 @@ async def test_preview_assumes_even_if_the_server_fails(tmp_path: Path, run_cli:
     ("behavior", "remedy"),
     [
         ({"runs": [{"log": "hello"}]}, "an exit code, a duration or a script"),
-        ({"script": "curl x"}, "change that script"),
+        ({"script": "curl example.com"}, "change that script"),
     ],
 )
 async def test_notice_says_what_a_matching_behavior_lacks(pods: PodCluster, behavior: JsonObject, remedy: str) -> None:
