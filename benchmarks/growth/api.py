@@ -186,7 +186,7 @@ def forward_a_port_of_each_pod(run: Run) -> None:
             for pod in pods:
                 url = f"ws://127.0.0.1:{kube32.port}{PODS}/{pod['metadata']['name']}/portforward?ports=80"
                 with closing(websocket.create_connection(url, subprotocols=["v4.channel.k8s.io"])) as tunnel:
-                    tunnel.send_binary(b"\0GET / HTTP/1.1\r\nHost: app\r\n\r\n")
+                    tunnel.send_binary(b"\0GET / HTTP/1.1\r\n\r\n")
                     # The data and error channels each announce the port before the reply comes.
                     *_, reply = (tunnel.recv_data()[1] for _ in range(3))
                     check(b"200 OK" in reply, f"the reply was {reply!r}")

@@ -1,14 +1,10 @@
 """Carry one forwarded connection to a pod: to its local program, or else to the `http` replies of its behaviors."""
 
 import asyncio
-from collections import deque
+import re
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-
-from aiohttp import HttpVersion11, StreamReader, hdrs
-from aiohttp.base_protocol import BaseProtocol
-from aiohttp.http import HttpProcessingError, HttpRequestParser, RawRequestMessage
 
 from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.remote_command import Sender
@@ -19,8 +15,7 @@ from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.kubelet.runtime.ports import PortAnswer
 
 _CHUNK_BYTES = 256 << 10
-# aiohttp's parser pauses its connection once a body has this much unread. Ours has none to pause, and never gets here.
-_UNREAD_BODY_LIMIT = 1 << 30
+_REQUEST_LINE = re.compile(r"(\S+) (\S+) HTTP/1\.([01])\r?\n")
 _BAD_REQUEST = HttpReply(0, "", 400, b"").format_head()
 
 
@@ -50,8 +45,9 @@ async def forward_port(
         runtime.warn(f"pod/{get_name(pod)}", message)  # kr8s never shows the error.
         raise ConnectionRefusedError(f"connection refused: {message}")
     try:
-        await _answer_requests(reader, send, port, get_answer)
-    except HttpProcessingError:
+        while await _answer_request(reader, send, port, get_answer):
+            pass
+    except ValueError, asyncio.IncompleteReadError:
         await send(_BAD_REQUEST)
 
 
@@ -80,28 +76,42 @@ async def _upload(reader: asyncio.StreamReader, to_pod: asyncio.StreamWriter) ->
         pass
 
 
-async def _answer_requests(
+async def _answer_request(
     reader: asyncio.StreamReader, send: Sender, port: int, get_answer: Callable[[], PortAnswer]
-) -> None:
-    """Answer HTTP requests until the connection ends. Raise HttpProcessingError if one is malformed."""
-    loop = asyncio.get_running_loop()
-    parser = HttpRequestParser(BaseProtocol(loop), loop, _UNREAD_BODY_LIMIT, auto_decompress=False)
-    pending: deque[tuple[RawRequestMessage, StreamReader]] = deque()
-    while data := await reader.read(_CHUNK_BYTES):
-        for request, body in parser.feed_data(data)[0]:
-            pending.append((request, body))
-            if request.headers.get(hdrs.EXPECT, "").lower() == "100-continue" and not body.is_eof():
-                await send(b"HTTP/1.1 100 Continue\r\n\r\n")
-        while pending:
-            request, body = pending[0]
-            body.read_nowait()  # No reply depends on the body, so discard it.
-            if not body.is_eof():
-                break
-            pending.popleft()
-            behavior = get_answer().behavior
-            if behavior is None:  # The container has exited.
-                return
-            reply = behavior.get_reply(port, request.path)
-            await send(reply.format_head() + (b"" if request.method == "HEAD" else reply.body))
-            if request.should_close or request.version < HttpVersion11:
-                return
+) -> bool:
+    """Answer one HTTP request, and return whether another may follow. Raise ValueError if it is malformed.
+
+    aiohttp's parser would need as much code around it, and rejects the requests without `Host` of simple tests.
+    """
+    line = await reader.readline()
+    if not line:
+        return False
+    request = _REQUEST_LINE.fullmatch(line.decode("latin-1"))
+    if request is None:
+        raise ValueError("not an HTTP request")
+    method, target, minor_version = request.groups()
+    headers = dict.fromkeys((b"connection", b"content-length", b"expect", b"transfer-encoding"), b"")
+    while line := (await reader.readline()).strip():
+        name, _, value = line.lower().partition(b":")
+        if name in headers:
+            headers[name] = value.strip()
+    if headers[b"expect"] == b"100-continue":
+        await send(b"HTTP/1.1 100 Continue\r\n\r\n")
+    if headers[b"transfer-encoding"]:
+        while size := int((await reader.readline()).partition(b";")[0], 16):
+            await _discard(reader, size + len(b"\r\n"))
+        while (await reader.readline()).strip():  # trailers
+            pass
+    else:
+        await _discard(reader, int(headers[b"content-length"] or 0))
+    behavior = get_answer().behavior
+    if behavior is None:  # The container has exited.
+        return False
+    reply = behavior.get_reply(port, target)
+    await send(reply.format_head() + (b"" if method == "HEAD" else reply.body))
+    return minor_version == "1" and headers[b"connection"] != b"close"
+
+
+async def _discard(reader: asyncio.StreamReader, size: int) -> None:
+    while size:
+        size -= len(await reader.readexactly(min(size, _CHUNK_BYTES)))

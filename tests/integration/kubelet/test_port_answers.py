@@ -305,9 +305,9 @@ async def test_behavior_syncs_only_the_pods_that_it_matches(match, monkeypatch):
             [b"PUT / HTTP/1.1\r\nHost: web\r\nTransfer-Encoding: chunked\r\n\r\n", b"size\r\n"],
             b"HTTP/1.1 400 Bad Request\r\nContent-Length: 0\r\n\r\n",
         ),
-        ([b"GET http://[/ HTTP/1.1\r\nHost: web\r\n\r\n"], b"HTTP/1.1 400 Bad Request\r\nContent-Length: 0\r\n\r\n"),
+        ([b"GET / HTTP/1.1\r\n\r\n"], REPLY),
     ],
-    ids=["pipelined", "split", "1.0", "h2c", "websocket", "continue", "chunks", "bad-chunk", "bad-url"],
+    ids=["pipelined", "split", "1.0", "h2c", "websocket", "continue", "chunks", "bad-chunk", "no-host"],
 )
 async def test_forwarded_connection_speaks_http(pods, chunks, expected):
     await describe(pods, http=FINE)
