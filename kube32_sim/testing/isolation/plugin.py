@@ -16,7 +16,7 @@ import pytest
 from kube32_sim.testing.environment import HOST
 from kube32_sim.testing.isolation.address import ProcessAddress
 from kube32_sim.testing.isolation.defaults import Defaults, Target, set_kubeconfig_variable
-from kube32_sim.testing.isolation.evidence import uses_simulator
+from kube32_sim.testing.isolation.evidence import find_evidence
 from kube32_sim.testing.isolation.guard import REMEDIES, Guard
 from kube32_sim.testing.isolation.leftover_threads import LeftoverThreads, Owner
 from kube32_sim.testing.isolation.libraries import ClientSettings
@@ -93,10 +93,10 @@ class Isolation:
             self._begin()
 
     def begin_if_used(self, arguments: Sequence[str], *, unparsed: Sequence[str] = ()) -> None:
-        """Begin isolation if the files that pytest's arguments name use the simulator. See `uses_simulator`."""
+        """Begin isolation if the files that pytest's arguments name use the simulator. See `find_evidence`."""
         if self._is_enabled and not self._has_begun and arguments != self._checked_arguments:
             self._checked_arguments = None if unparsed else arguments
-            if uses_simulator(self._config, arguments, unparsed=unparsed):
+            if find_evidence(self._config, arguments, unparsed=unparsed):
                 self._begin()
 
     def _begin(self) -> None:

@@ -36,15 +36,15 @@ class RunFiles:
         self._list_ignored = list_ignored
         self._visited: set[str] = set()
 
-    def iter_test_files(self, arguments: Sequence[str]) -> Iterator[Path]:
-        """Yield the test files that the arguments name. Without arguments, yield those of `testpaths`."""
+    def iter_test_files(self, arguments: Sequence[str]) -> Iterator[tuple[Path, bool]]:
+        """Yield the test files that the arguments or `testpaths` name, and whether each may have more than doctests."""
         paths = [path for each in arguments or self._list_default_arguments() for path in self._resolve(each)]
         ignored = [*(self._options.ignore or ()), *(self._options.ignore_glob or ())]
         for path in paths:
             if isdir(path):
                 yield from self._walk(path, [abspath(self._directory / each) for each in ignored])
             elif path.endswith((".py", ".rst", ".txt")) and isfile(path):
-                yield Path(path)
+                yield Path(path), True
 
     def _list_default_arguments(self) -> list[str]:
         testpaths: list[str] = self._config.getini("testpaths") if self._directory == self._config.rootpath else []
@@ -69,7 +69,7 @@ class RunFiles:
         paths = (join(location, *parts) + suffix for location in locations for suffix in ("", ".py"))
         return [path for path in paths if exists(path)][:1]
 
-    def _walk(self, directory: str, ignored: list[str]) -> Iterator[Path]:
+    def _walk(self, directory: str, ignored: list[str]) -> Iterator[tuple[Path, bool]]:
         if (real_path := os.path.realpath(directory)) in self._visited:  # Links may form a cycle.
             return
         self._visited.add(real_path)
@@ -82,7 +82,7 @@ class RunFiles:
                     if not self._matches(entry, "norecursedirs") and not self._is_skipped_environment(entry.path):
                         yield from self._walk(entry.path, ignored)
                 elif self._is_collected(entry) and isfile(entry):
-                    yield Path(entry.path)
+                    yield Path(entry.path), self._matches(entry, "python_files")
 
     def _is_collected(self, entry: os.DirEntry[str]) -> bool:
         options = vars(self._options)  # The doctest plugin may be disabled.

@@ -19,24 +19,60 @@ from typing import NamedTuple
 
 import pytest
 
+from kube32_sim.testing.isolation.closure import Closure
 from kube32_sim.testing.isolation.run_files import find_module, list_import_roots
 from kube32_sim.testing.options import FIXTURE
 
 Function = ast.FunctionDef | ast.AsyncFunctionDef
-_RELEVANT_NODES = {ast.FunctionDef, ast.AsyncFunctionDef, ast.arg, ast.Call, ast.Name, ast.Attribute}
-_PACKAGE = "kube32_sim"
-_SIMULATOR_NAME = re.compile(rf"pytest\.mark\.{FIXTURE}|{_PACKAGE}(\.\w+)*\.Cluster")
+PACKAGE = "kube32_sim"  # The marker and `Cluster` count as requests for this name, which no fixture can override.
+_SIMULATOR_NAME = re.compile(rf"pytest\.mark\.{FIXTURE}|{PACKAGE}(\.\w+)*\.Cluster")
+# Code that defines no test needs one of these words in order to ask for anything.
+_PYTEST_WORDS = ("fixture", "usefixtures", "getfixturevalue", f".{FIXTURE}", PACKAGE)
 _IMPORT = re.compile(r"^[ \t]*(?:from +([\w.]+) +)?import +(\([^)]*|.*)", re.MULTILINE)
 _PLUGINS = re.compile(r"^pytest_plugins\b[^=]*=\s*([\[(][^\])]*|.*)", re.MULTILINE)
 
 
 class Fixture(NamedTuple):
-    """A fixture, and the file that defines it."""
+    """A fixture, and the file that defines it.
+
+    Attributes:
+        is_conditional: It may not exist when the tests run, as if it is defined in an `if` block.
+    """
 
     name: str
     is_autouse: bool
+    is_conditional: bool
     source: Source
     function: Function
+
+
+class Request(NamedTuple):
+    """A request for a fixture, from a test to which `parametrize` or its class supplies the names in `supplied`."""
+
+    name: str
+    supplied: frozenset[str] = frozenset()
+
+
+type Requests = dict[Request, str]  # with the file and line of each
+
+
+class _Supplies(NamedTuple):
+    """The arguments that a test gets without an outer fixture: these names, and first of all this many mocks."""
+
+    names: frozenset[str] = frozenset()
+    mocks: int = 0
+
+
+class _Use(NamedTuple):
+    """A statement or a dotted name in a file, which a test depends on.
+
+    Attributes:
+        is_collected: pytest may collect tests from it. Any other function named `test_*` belongs to the application.
+    """
+
+    source: Source
+    item: ast.stmt | str
+    is_collected: bool
 
 
 class _Name(NamedTuple):
@@ -49,27 +85,29 @@ class _Name(NamedTuple):
         return f"{self.module}.{self.name}" if self.module.strip(".") else self.module + self.name
 
 
+class _Import(NamedTuple):
+    alias: str
+    target: _Name
+    statement: ast.stmt
+
+
 class Search:
-    """Looks for words in files and in all that they import, and reads a file without them only once."""
+    """Looks for words in files and in all that they import, and reads each file only once."""
 
     def __init__(self, words: Iterable[str]) -> None:
         self._words = set(words)
         # Skip prose and labels: in code, these words follow no other word but an import's, and precede no `.io`.
         choices = "|".join(map(re.escape, self._words))
         self._pattern = re.compile(rf"\b(?:(?<!\w )|(?<=from )|(?<=import ))(?:{choices})\b(?!\.io\b)")
-        self._without_words: set[Source] = set()
+        self._found = Closure(self._search)
 
-    def is_in(self, sources: Iterable[Source]) -> bool:
-        pending = list(sources)
-        seen = set(pending)
-        while pending:
-            source = pending.pop()
-            if any(word in source.text for word in self._words) and self._pattern.search(source.text):
-                return True
-            pending += set(source.dependencies) - seen - self._without_words
-            seen.update(source.dependencies)
-        self._without_words |= seen
-        return False
+    def is_in(self, source: Source) -> bool:
+        return bool(self._found.collect(source))
+
+    def _search(self, source: Source) -> tuple[dict[str, None], list[Source]]:
+        if any(word in source.text for word in self._words) and (match := self._pattern.search(source.text)):
+            return {match[0]: None}, []
+        return {}, source.dependencies
 
 
 class Project:
@@ -77,7 +115,8 @@ class Project:
 
     def __init__(self, config: pytest.Config) -> None:
         self._test_prefixes = [*config.getini("python_functions"), *config.getini("python_classes")]
-        self.fixture_word = Search(["fixture"])
+        self.pytest_words = Search(_PYTEST_WORDS)
+        self.requests = Closure(Source.expand_use)
         self._above_root = set(config.rootpath.parents)
         self._shared_roots = list_import_roots(config)
         self._list_names = cache(_list_module_names)
@@ -102,7 +141,7 @@ class Project:
                 path = find_module(name[level:], [directory, *directory.parents][level - 1 : level])
             else:
                 path = find_module(name, (root for root, names in self._list_roots(directory) if package in names))
-            is_ours = package == _PACKAGE  # The project may contain our clone.
+            is_ours = package == PACKAGE  # The project may contain our clone.
             self._modules[name, directory] = self.read(path) if path and not is_ours else None
         return self._modules[name, directory]
 
@@ -126,6 +165,7 @@ class Source:
 
     def __init__(self, project: Project, path: Path) -> None:
         self._project = project
+        self._path = path
         self._directory = path.parent
         self._fixtures: list[Fixture] | None = None
         self._content = b""
@@ -148,6 +188,13 @@ class Source:
             names += [module, *(str(_Name(module, name)) for name in re.findall(r"[\w.]+", imported))]
         return self._find_all(filter(None, names)) + self.plugins
 
+    @property
+    def has_conditional_plugins(self) -> bool:
+        return not isinstance(self._find_value("pytest_plugins"), ast.List | ast.Tuple | ast.Constant)
+
+    def format_place(self, line: int) -> str:
+        return f"{self._path}:{line}"
+
     def _find_all(self, names: Iterable[str]) -> list[Source]:
         return [source for name in names if (source := self._project.find(name, self._directory))]
 
@@ -159,25 +206,16 @@ class Source:
                 tree = ast.parse(self._content)
         except SyntaxError, ValueError, RecursionError, MemoryError:
             # A typo in the only test file must not expose the user's cluster to a conftest.py, so any word counts.
-            words = re.findall(r"\w+", re.sub("#.*", "", self.text).replace(_PACKAGE, FIXTURE))
+            words = re.findall(r"\w+", re.sub("#.*", "", self.text))
             tree = ast.parse(f"usefixtures{tuple(set(words))}")
         return list(_add_decorated_forms(_flatten(tree.body)))
 
     @cached_property
-    def _imports(self) -> list[tuple[str, _Name]]:
-        """Each name that an import defines, or `*`, with what it stands for."""
-        imports = []
-        for node in _walk_statements(self.statements):
-            if isinstance(node, ast.Import):
-                for each in node.names:
-                    name = each.name if each.asname else each.name.partition(".")[0]
-                    imports.append((each.asname or name, _Name(name, "")))
-            elif isinstance(node, ast.ImportFrom):
-                module = "." * node.level + (node.module or "")
-                imports += [(each.asname or each.name, _Name(module, each.name)) for each in node.names]
-            elif isinstance(node, ast.Assign) and _calls(node.value, "importorskip"):
-                modules = list_strings(node.value)[:1]
-                imports += [(name, _Name(module, "")) for name in list_defined_names(node) for module in modules]
+    def _imports(self) -> dict[str, list[_Import]]:
+        """What each name that an import defines, or `*`, stands for."""
+        imports: dict[str, list[_Import]] = {}
+        for each in _iter_imports(self.statements, enters_functions=True):
+            imports.setdefault(each.alias, []).append(each)
         return imports
 
     @cached_property
@@ -188,14 +226,12 @@ class Source:
                 definitions.setdefault(name, []).append(statement)
         return definitions
 
-    def _qualify(self, name: str) -> Iterator[_Name]:
-        """Yield what a dotted name may stand for, according to the imports."""
+    def _qualify(self, name: str) -> list[_Name]:
+        """Return what a dotted name may stand for, according to the imports."""
         first, _, rest = name.partition(".")
-        for alias, target in self._imports:
-            if alias == "*":
-                yield _Name(target.module, name)
-            elif alias == first:
-                yield _Name(target.module, f"{target.name}.{rest}".strip("."))
+        named = (each.target for each in self._imports.get(first, ()))
+        starred = [_Name(each.target.module, name) for each in self._imports.get("*", ())]
+        return starred + [_Name(target.module, f"{target.name}.{rest}".strip(".")) for target in named]
 
     def _locate(self, target: _Name) -> tuple[Source, str] | None:
         """Return the project's innermost module that has a name, and the rest of that name."""
@@ -205,12 +241,10 @@ class Source:
         source = self._project.find(target.module, self._directory)
         return (source, target.name) if source else None
 
-    def list_imported_tests(self) -> list[str]:
+    def _list_imported_tests(self) -> list[str]:
         """Return the names of the tests that the module imports, which pytest collects like its own."""
-        names = [alias for alias, _ in self._imports]
-        for alias, target in self._imports:
-            if alias == "*" and (found := self._locate(target)):
-                names += found[0]._definitions
+        modules = filter(None, (self._locate(each.target) for each in self._imports.get("*", ())))
+        names = [*self._imports, *(name for module, _ in modules for name in module._definitions)]
         return [name for name in names if self._project.is_test(name) or name == "pytestmark"]
 
     def list_options_with_values(self) -> list[str]:
@@ -227,66 +261,154 @@ class Source:
             return self._fixtures
         fixtures: list[Fixture] = []
         self._fixtures = fixtures  # A cycle of imports gets those that are known so far, as it does in Python.
-        if not self._project.fixture_word.is_in([self]):
+        if not self._project.pytest_words.is_in(self):
             return fixtures
-        for alias, target in self._imports:
+        for alias, target, statement in _iter_imports(self.statements, enters_functions=False):
             if target.name and (module := self._project.find(target.module, self._directory)):
                 fixtures += [
-                    each._replace(name=alias) if each.name == target.name else each
+                    each._replace(
+                        name=alias if each.name == target.name else each.name,
+                        is_conditional=each.is_conditional or statement.col_offset > 0,
+                    )
                     for each in module.list_fixtures()
                     if target.name in ("*", each.function.name)
                 ]
-        own = (self._read_fixture(each) for each in self.statements if isinstance(each, Function))
-        fixtures += filter(None, own)
+        fixtures += filter(None, map(self._read_fixture, self.statements))
         return fixtures
 
-    def _read_fixture(self, function: Function) -> Fixture | None:
+    def _read_fixture(self, function: ast.AST) -> Fixture | None:
+        if not isinstance(function, Function):
+            return None
         for decorator in function.decorator_list:
             call = decorator if isinstance(decorator, ast.Call) else ast.Call(decorator, [], [])
-            name = _get_dotted_name(call.func)
-            if any(str(each).endswith("fixture") for each in (name, *self._qualify(name))):
+            if self._is_call_of(call, "fixture"):
                 options = {each.arg: getattr(each.value, "value", each.value) for each in call.keywords}
-                return Fixture(str(options.get("name") or function.name), bool(options.get("autouse")), self, function)
+                name = str(options.get("name") or function.name)
+                return Fixture(name, bool(options.get("autouse")), function.col_offset > 0, self, function)
         return None
 
-    def find_requests(self, items: Iterable[ast.AST | str]) -> set[str]:
-        """Return the fixtures that statements or names ask for, also through the functions and classes that they use.
+    def _is_call_of(self, call: ast.Call, ending: str) -> bool:
+        """Return whether the name of the called function has this ending, here or where it is imported from."""
+        name = _get_dotted_name(call.func)
+        return any(str(each).endswith(ending) for each in (name, *self._qualify(name)))
 
-        The marker and `Cluster` count as requests for the `kube32` fixture.
-        """
-        requests: set[str] = set()
-        pending: list[tuple[Source, ast.AST | str]] = [(self, item) for item in items]
-        seen = set(pending)
-        while pending:
-            source, item = pending.pop()
-            found: list[tuple[Source, ast.AST | str]]
-            if isinstance(item, str):
-                targets = list(source._qualify(item))
-                if any(_SIMULATOR_NAME.fullmatch(str(target)) for target in targets):
-                    requests.add(FIXTURE)
-                found = [(source, each) for each in source._definitions.get(item.partition(".")[0], ())]
-                found += filter(None, map(source._locate, targets))
-            else:
-                nodes = [node for node in ast.walk(item) if type(node) in _RELEVANT_NODES]
-                requests.update(name for node in nodes for name in source._list_requests(node))
-                found = [(source, name) for name in _iter_used_names(item, nodes)]
-            pending += set(found) - seen
-            seen.update(found)
+    def find_requests(self, statements: Iterable[ast.stmt]) -> Requests:
+        """Return the fixtures that statements ask for, also through the functions and classes that they use."""
+        return self._collect(_Use(self, each, is_collected=False) for each in statements)
+
+    def find_requests_of_tests(self) -> Requests:
+        """Return the fixtures that all of a test file asks for."""
+        own = [_Use(self, each, self._may_define_tests(each)) for each in self.statements]
+        return self._collect([*own, *(_Use(self, name, is_collected=True) for name in self._list_imported_tests())])
+
+    def _collect(self, uses: Iterable[_Use]) -> Requests:
+        requests: Requests = {}
+        for use in uses:
+            for request, place in self._project.requests.collect(use).items():
+                requests.setdefault(request, place)
         return requests
 
-    def _list_requests(self, node: ast.AST) -> list[str]:
-        if _calls(node, "usefixtures", "getfixturevalue"):
-            constants = (self._definitions.get(each.id, ()) for each in ast.walk(node) if isinstance(each, ast.Name))
-            values = (each for found in constants for each in found if isinstance(each, ast.Assign | ast.AnnAssign))
-            return [name for each in (node, *values) for name in list_strings(each)]
-        if not isinstance(node, Function):
-            return []
-        if not self._project.is_test(node.name) and not self._read_fixture(node):
-            return []
-        return _list_required_parameters(node) + _list_parametrized_fixtures(node)
+    def _may_define_tests(self, statement: ast.AST) -> bool:
+        """Return whether a statement of a test file or a test class may, as `TestBoards = make_suite()` does."""
+        names = list_defined_names(statement)
+        return not names or isinstance(statement, ast.ClassDef) or any(map(self._project.is_test, names))
+
+    @staticmethod
+    def expand_use(use: _Use) -> tuple[Requests, list[_Use]]:
+        """Return what a statement or a name asks for by itself, and the others that it uses."""
+        source, item, is_collected = use
+        if not is_collected and not source._project.pytest_words.is_in(source):
+            return {}, []  # This spares most applications from being parsed.
+        if not isinstance(item, str):
+            return source._scan(item, is_collected=is_collected)
+        used = [_Use(source, each, is_collected) for each in source._definitions.get(item.partition(".")[0], ())]
+        used += [_Use(*each, is_collected) for each in map(source._locate, source._qualify(item)) if each]
+        if source._is_simulator(item):  # Another file takes the name from this one, which imports it.
+            [first, *_] = source._imports.get(item.partition(".")[0]) or source._imports["*"]
+            return {Request(PACKAGE): source.format_place(first.statement.lineno)}, used
+        return {}, used
+
+    def _is_simulator(self, name: str) -> bool:
+        """Return whether a dotted name stands for the marker or `Cluster`."""
+        return any(_SIMULATOR_NAME.fullmatch(str(target)) for target in self._qualify(name))
+
+    def _scan(self, root: ast.stmt, *, is_collected: bool) -> tuple[Requests, list[_Use]]:
+        """Return what a statement asks for by itself, and the names that it uses."""
+        found: list[tuple[Request, int]] = []  # with their lines
+        used: dict[tuple[str, bool], int] = {}  # with their first lines
+        parameters = {""}  # The name of `f().x` begins with that.
+        pending: list[tuple[ast.AST, bool, _Supplies]] = [(root, is_collected, self._module_supplies)]
+        while pending:
+            node, is_collected, supplies = pending.pop()
+            if isinstance(node, ast.Name | ast.Attribute):
+                used.setdefault((_get_dotted_name(node), is_collected), node.lineno)
+            elif isinstance(node, ast.arg) and isinstance(root, Function):
+                parameters.add(node.arg)  # It hides the module's name.
+            elif isinstance(node, ast.Call) and _calls(node, "usefixtures", "getfixturevalue"):
+                names = (name for each in self._resolve_constants(node) for name in list_strings(each))
+                found += [(Request(name, supplies.names), node.lineno) for name in names]
+            elif isinstance(node, ast.ClassDef):
+                marks = [getattr(each, "value", None) for each in node.body if "pytestmark" in list_defined_names(each)]
+                fixtures = (fixture.name for fixture in map(self._read_fixture, node.body) if fixture)
+                supplies = self._add_supplies(supplies, [*node.decorator_list, *marks], fixtures)
+            elif isinstance(node, Function):
+                if fixture := self._read_fixture(node):
+                    # With its own name, it asks for the one that it overrides. Mocks of its class go only to tests.
+                    supplies = _Supplies(supplies.names - {fixture.name})
+                if fixture or (is_collected and self._project.is_test(node.name)):
+                    supplies = self._add_supplies(supplies, node.decorator_list)
+                    requested = _list_requested_names(node, supplies.mocks)
+                    found += [(Request(name, supplies.names), line) for name, line in requested]
+                    is_collected = False  # Collection is over when this code runs.
+            for child in reversed(_list_children(node)):
+                is_plain_member = isinstance(node, ast.ClassDef) and not self._may_define_tests(child)
+                pending.append((child, is_collected and not is_plain_member, supplies))
+        used = {(name, flag): line for (name, flag), line in used.items() if name.partition(".")[0] not in parameters}
+        found += [(Request(PACKAGE), line) for (name, _), line in used.items() if self._is_simulator(name)]
+        requests = {request: self.format_place(line) for request, line in reversed(found)}  # The first line wins.
+        return dict(reversed(requests.items())), [_Use(self, *each) for each in used]
+
+    def _resolve_constants(self, node: ast.AST) -> list[ast.AST]:
+        """Return a node, and the module's assignments to the names in it."""
+        definitions = (self._definitions.get(each.id, ()) for each in ast.walk(node) if isinstance(each, ast.Name))
+        return [
+            node,
+            *(each for found in definitions for each in found if isinstance(each, ast.Assign | ast.AnnAssign)),
+        ]
+
+    @cached_property
+    def _module_supplies(self) -> _Supplies:
+        return self._add_supplies(_Supplies(), [self._find_value("pytestmark")])
+
+    def _add_supplies(
+        self, outer: _Supplies, marks: Iterable[ast.AST | None], fixtures: Iterable[str] = ()
+    ) -> _Supplies:
+        """Add what decorators or values of `pytestmark` supply, and the names of a class's own fixtures."""
+        names, mocks = {*outer.names, *fixtures}, outer.mocks
+        for call in (call for mark in marks for call in self._list_mark_calls(mark)):
+            if self._is_call_of(call, "parametrize"):
+                names.update(_list_direct_parameters(call))
+            elif not any(each.arg in ("new", None) for each in call.keywords):
+                # A patch passes no mock if it is given `new`, which may also follow its target by position.
+                mocks += self._is_call_of(call, "mock.patch") and len(call.args) < 2
+                mocks += self._is_call_of(call, "mock.patch.object") and len(call.args) < 3
+        return _Supplies(frozenset(names), mocks)
+
+    def _list_mark_calls(self, mark: ast.AST | None) -> list[ast.Call]:
+        """Return the calls that a decorator or the value of `pytestmark` is sure to apply."""
+        marks = mark.elts if isinstance(mark, ast.List | ast.Tuple) else [mark]
+        values = (self._find_value(each.id) if isinstance(each, ast.Name) else each for each in marks)
+        return [each for each in values if isinstance(each, ast.Call)]
+
+    def _find_value(self, name: str) -> ast.expr | None:
+        """Return the value of a module's variable, if it is assigned only once, and under no condition."""
+        match self._definitions.get(name):
+            case [ast.Assign(value=value, col_offset=0) | ast.AnnAssign(value=value, col_offset=0)]:
+                return value
+        return None
 
 
-def list_defined_names(statement: ast.stmt) -> list[str]:
+def list_defined_names(statement: ast.AST) -> list[str]:
     if isinstance(statement, Function | ast.ClassDef):
         return [statement.name]
     targets = statement.targets if isinstance(statement, ast.Assign) else []
@@ -318,17 +440,34 @@ def _add_decorated_forms(statements: Iterable[ast.stmt]) -> Iterator[ast.stmt]:
                 decorator = ast.Call(call.func, [], call.keywords) if call.keywords else call.func
                 for name in list_defined_names(statement):
                     decorated = copy(functions[wrapped])
-                    decorated.name = name
+                    decorated.name, decorated.col_offset = name, statement.col_offset
                     decorated.decorator_list = [decorator, *decorated.decorator_list]
                     yield decorated
 
 
-def _walk_statements(nodes: Iterable[ast.AST]) -> Iterator[ast.AST]:
-    """Like `ast.walk`, but leave out the expressions, which are most of a tree."""
-    for node in nodes:
-        yield node
-        for block in ("body", "orelse", "handlers", "finalbody", "cases"):
-            yield from _walk_statements(getattr(node, block, ()))
+def _iter_imports(statements: Iterable[ast.stmt], *, enters_functions: bool) -> Iterator[_Import]:
+    for node in statements:
+        if isinstance(node, ast.Import):
+            for each in node.names:
+                name = each.name if each.asname else each.name.partition(".")[0]
+                yield _Import(each.asname or name, _Name(name, ""), node)
+        elif isinstance(node, ast.ImportFrom):
+            module = "." * node.level + (node.module or "")
+            yield from (_Import(each.asname or each.name, _Name(module, each.name), node) for each in node.names)
+        elif isinstance(node, ast.Assign) and _calls(node.value, "importorskip"):
+            modules = list_strings(node.value)[:1]
+            yield from (_Import(name, _Name(each, ""), node) for name in list_defined_names(node) for each in modules)
+        elif enters_functions or not isinstance(node, Function):
+            # Unlike `ast.walk`, leave out the expressions, which are most of a tree.
+            for block in ("body", "orelse", "handlers", "finalbody", "cases"):
+                yield from _iter_imports(getattr(node, block, ()), enters_functions=enters_functions)
+
+
+def _list_children(node: ast.AST) -> list[ast.AST]:
+    """Return a node's children, other than types, which start no cluster."""
+    types = (getattr(node, "annotation", None), getattr(node, "returns", None))
+    children = () if isinstance(node, ast.TypeAlias) else ast.iter_child_nodes(node)
+    return [each for each in children if each not in types and not isinstance(each, ast.expr_context | ast.Constant)]
 
 
 def _get_dotted_name(node: ast.AST) -> str:
@@ -350,30 +489,27 @@ def _takes_value(declaration: ast.Call) -> bool:
     return options.get("action", "store") in ("store", "append") and not has_unknown_options
 
 
-def _iter_used_names(root: ast.AST, nodes: list[ast.AST]) -> Iterator[str]:
-    """Yield the dotted names in a statement, other than its functions' parameters, which only a fixture can fill."""
-    parameters = {node.arg for node in nodes if isinstance(node, ast.arg)} if isinstance(root, Function) else set()
-    for node in nodes:
-        if isinstance(node, ast.Name | ast.Attribute):
-            name = _get_dotted_name(node)
-            if name.partition(".")[0] not in ("", *parameters):
-                yield name
-
-
-def _list_required_parameters(function: Function) -> list[str]:
-    """Return the parameters that pytest fills from fixtures, which are those without a default or a direct value."""
+def _list_requested_names(function: Function, mocks: int) -> list[tuple[str, int]]:
+    """Return the fixtures that a test or a fixture names in its signature or its decorators, with their lines."""
     arguments = function.args
     required = arguments.args[: len(arguments.args) - len(arguments.defaults)]
     required += [each for each, default in zip(arguments.kwonlyargs, arguments.kw_defaults, strict=True) if not default]
-    given: list[str] = []
-    for call in (each for each in function.decorator_list if isinstance(each, ast.Call) and each.args):
-        if _calls(call, "parametrize") and "indirect" not in (k.arg for k in call.keywords):
-            given += re.findall(r"\w+", " ".join(list_strings(call.args[0])))
-    return [each.arg for each in required if each.arg not in given]
+    parameters = [(each.arg, each.lineno) for each in required if each.arg not in ("self", "cls")][mocks:]
+    # It may pass one of the strings in its decorators to `getfixturevalue`.
+    nodes = ast.walk(function) if function.decorator_list else ()
+    has_computed_name = any(_calls(node, "getfixturevalue") and not list_strings(node) for node in nodes)
+    strings = [(name, function.lineno) for each in function.decorator_list for name in list_strings(each)]
+    return parameters + strings if has_computed_name else parameters
 
 
-def _list_parametrized_fixtures(function: Function) -> list[str]:
-    """Return the strings in a function's decorators, if it may pass one of them to `getfixturevalue`."""
-    calls = (node for node in ast.walk(function) if _calls(node, "getfixturevalue"))
-    has_computed_name = any(not list_strings(call) for call in calls)
-    return [name for each in function.decorator_list for name in list_strings(each)] if has_computed_name else []
+def _list_direct_parameters(parametrize: ast.Call) -> list[str]:
+    """Return the names whose values a call of `parametrize` gives to the test, and not to a fixture."""
+    options: dict[str | None, ast.expr] = dict(
+        zip(("argnames", "argvalues", "indirect"), parametrize.args, strict=False)
+    )
+    options |= {each.arg: each.value for each in parametrize.keywords}
+    with suppress(KeyError, TypeError, ValueError):  # A computed value, or `indirect=True`, leaves no name certain.
+        indirect = ast.literal_eval(options["indirect"]) if "indirect" in options else ()
+        names = re.findall(r"\w+", str(ast.literal_eval(options["argnames"])))
+        return [name for name in names if name not in (indirect or ())]
+    return []

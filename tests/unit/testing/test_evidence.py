@@ -7,10 +7,11 @@ from textwrap import dedent
 
 import pytest
 
-from kube32_sim.testing.isolation.evidence import uses_simulator
+from kube32_sim.testing.isolation.evidence import find_evidence
+from kube32_sim.testing.isolation.sources import Source
 
 Files = dict[str, str | bytes]
-Decide = Callable[..., bool]
+Decide = Callable[..., str | None]
 SIMULATED = "def test_it(kube32): ..."
 REAL = "def test_it(): ..."
 USES_CLUSTER = "def test_it(cluster): ..."
@@ -45,13 +46,13 @@ def decide(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> Decide
     monkeypatch.setattr("_pytest.config.PytestPluginManager._set_initial_conftests", lambda *_, **__: None)
     monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
 
-    def run(files: Files, *arguments: str, unparsed: str = "") -> bool:
+    def run(files: Files, *arguments: str, unparsed: str = "") -> str | None:
         for name, content in ({"pytest.ini": "[pytest]"} | files).items():
             path = pytester.path / name
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_bytes(content if isinstance(content, bytes) else dedent(content).encode())
         config = pytester.parseconfig(*arguments)
-        return uses_simulator(config, config.option.file_or_dir, unparsed=unparsed.split())
+        return find_evidence(config, config.option.file_or_dir, unparsed=unparsed.split())
 
     return run
 
@@ -137,6 +138,7 @@ def test_mention_is_no_evidence(decide: Decide, source: str | bytes) -> None:
         {"src/app/sim.py": HELPERS, "test_it.py": "from app.sim import (\n  start as s,\n)\ndef test_it(): s()"},
         {"base.py": f"class Base:\n    {SIMULATED}", "test_it.py": "import base\nclass TestIt(base.Base): ..."},
         {"shared.py": SIMULATED, "test_it.py": "from shared import *"},
+        {"marks.py": "from pytest import mark\nbig = mark.kube32", "test_it.py": f"import marks\n@marks.big\n{REAL}"},
         {"conftest.py": UNDECORATED + "cluster = pytest.fixture(start)", "test_it.py": USES_CLUSTER},
         {"conftest.py": UNDECORATED + "other = pytest.fixture(start, name='cluster')", "test_it.py": USES_CLUSTER},
         {"conftest.py": UNDECORATED + "cluster = pytest.fixture(autouse=True)(start)", "test_it.py": REAL},
@@ -172,6 +174,128 @@ def test_use_through_another_file_is_evidence(decide: Decide, files: Files) -> N
 )
 def test_unused_code_in_another_file_is_no_evidence(decide: Decide, files: Files) -> None:
     assert not decide(files)
+
+
+MOCK = "from unittest import mock\nfrom unittest.mock import patch as p\n"
+IN_CLASS = f"class TestIt:\n    {SIMULATED.replace('(', '(self, ')}"
+OWN = "import pytest\n@pytest.fixture\ndef kube32(): ...\n"
+OWN_IN_CLASS = f"{IN_CLASS}\n    @pytest.fixture\n    def kube32(self): ..."
+CLIENT = "import pytest\n@pytest.fixture\ndef client(kube32): ..."
+APP = "fixture = None\ndef test_connection(kube32): ...\nclass Client:\n    def test_link(self, kube32): ..."
+FACTORY = "def make():\n    def test_it(kube32): ...\n    return test_it"
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        "from kube32_sim import Cluster\ndef test_it(board: Cluster | None) -> Cluster: ...",
+        "import kube32_sim\ntype Board = kube32_sim.Cluster\nclass Rig:\n    board: kube32_sim.Cluster",
+        f"{MOCK}@mock.patch('app.kube32')\n{SIMULATED}",
+        f"{MOCK}@p.object(app, 'kube32', autospec=True)\n@p('app.a')\ndef test_it(a, kube32, tmp_path): ...",
+        f"{MOCK}@p('app.kube32')\n{IN_CLASS}",
+        f"@pytest.mark.parametrize('kube32', [1])\n{IN_CLASS}",
+        f"{IN_CLASS}\n    pytestmark = pytest.mark.parametrize('kube32', [1])",
+        f"pytestmark = [pytest.mark.parametrize(['kube32'], [[1]])]\n{SIMULATED}",
+        f"boards = pytest.mark.parametrize('kube32', [1])\n@boards\n{SIMULATED}",
+        f"@pytest.mark.parametrize(argnames='kube32', argvalues=[1], indirect=False)\n{SIMULATED}",
+        "@pytest.mark.parametrize('a,kube32', [(1, 2)], indirect=['a'])\ndef test_it(a, kube32): ...",
+        OWN + SIMULATED,
+        OWN_IN_CLASS,
+    ],
+)
+def test_annotation_or_argument_from_elsewhere_is_no_evidence(decide: Decide, source: str) -> None:
+    assert not decide({"test_it.py": source})
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        "from kube32_sim import Cluster\ndef test_it():\n    board: Cluster = Cluster()",
+        f"{MOCK}@mock.patch('app.a')\ndef test_it(a, kube32): ...",
+        f"{MOCK}@p('app.a', 1)\n@p('app.b', new=1)\n@p.object(app, 'c', 1)\n@p.dict(d)\n@dispatch(1)\n{SIMULATED}",
+        f"{MOCK}@p('app.a')\nclass TestIt:\n    @pytest.fixture\n    def cluster(self, kube32): ...",
+        f"@pytest.mark.parametrize('kube32', [1])\n{IN_CLASS}\n{SIMULATED}",
+        f"@pytest.mark.parametrize('kube32', [1], True)\n{SIMULATED}",
+        f"@pytest.mark.parametrize('kube32', [1], indirect=['kube32'])\n{SIMULATED}",
+        f"@pytest.mark.parametrize('kube32', [1], indirect=SIMULATE)\n{SIMULATED}",
+        f"if REAL:\n    pytestmark = pytest.mark.parametrize('kube32', [1])\n{SIMULATED}",
+        OWN.replace("()", "(kube32)") + SIMULATED,
+        OWN.replace("()", "(kube32_session)") + SIMULATED,
+        f"{OWN}@pytest.mark.kube32\n{SIMULATED}",
+        f"{OWN_IN_CLASS}\n{SIMULATED}",
+        OWN_IN_CLASS.replace("(self)", "(self, kube32)"),
+    ],
+)
+def test_use_beside_an_argument_from_elsewhere_is_evidence(decide: Decide, source: str) -> None:
+    assert decide({"test_it.py": source})
+
+
+@pytest.mark.parametrize(
+    "files",
+    [
+        {"app.py": APP, "test_it.py": "import app\ndef test_it(): app.test_connection(app.Client())"},
+        {"app.py": APP, "test_it.py": "from app import test_connection as check\ndef run(): check(1)"},
+        {"app.py": APP, "test_it.py": "import app\nUP = app.test_connection(1)\nclass TestIt:\n    c = app.Client()"},
+        {"app.py": APP, "conftest.py": "import app\napp.test_connection(1)", "test_it.py": REAL},
+        {"app.py": APP, "pytest.ini": "[pytest]\naddopts = --doctest-modules"},
+        {"conftest.py": OWN, "test_it.py": SIMULATED},
+        {"conftest.py": OWN + CLIENT, "test_it.py": "def test_it(client): ..."},
+        {"conftest.py": "from boards import kube32", "boards.py": OWN, "test_it.py": SIMULATED},
+        {"conftest.py": "pytest_plugins = ['boards']", "boards.py": OWN, "test_it.py": SIMULATED},
+        {"conftest.py": CLIENT, "test_it.py": "@pytest.mark.parametrize('kube32', [1])\ndef test_it(client): ..."},
+    ],
+)
+def test_projects_own_function_or_fixture_is_no_evidence(decide: Decide, files: Files) -> None:
+    assert not decide(files)
+
+
+@pytest.mark.parametrize(
+    "files",
+    [
+        {"app.py": APP, "test_it.py": "from app import test_connection"},  # pytest collects it.
+        {"shared.py": FACTORY, "test_it.py": "import shared\ntest_it = shared.make()"},
+        {"shared.py": FACTORY, "test_it.py": "import shared\nglobals().update(test_it=shared.make())"},
+        {"a/conftest.py": OWN, "b/test_it.py": SIMULATED},
+        {"conftest.py": "if REAL:\n    @pytest.fixture\n    def kube32(): ...", "test_it.py": SIMULATED},
+        {"conftest.py": "if REAL:\n    from boards import *", "boards.py": OWN, "test_it.py": SIMULATED},
+        {"conftest.py": "pytest_plugins = ['boards'] if REAL else []", "boards.py": OWN, "test_it.py": SIMULATED},
+        {"conftest.py": HELPERS + OWN.replace("...", "start()"), "test_it.py": SIMULATED},
+    ],
+)
+def test_use_beside_a_projects_own_function_or_fixture_is_evidence(decide: Decide, files: Files) -> None:
+    assert decide(files)
+
+
+@pytest.mark.parametrize(
+    ("files", "place"),
+    [
+        ({"test_it.py": f"{REAL}\n{SIMULATED}\n{SIMULATED}"}, "test_it.py:2"),
+        ({"conftest.py": FIXTURES, "test_it.py": USES_CLUSTER}, "conftest.py:8"),
+        ({"helpers.py": HELPERS, "test_it.py": "import helpers\ndef test_it(): helpers.start()"}, "helpers.py:5"),
+        ({"helpers.py": HELPERS, "test_it.py": "import helpers\ndef test_it(): helpers.Cluster()"}, "helpers.py:2"),
+    ],
+)
+def test_evidence_is_the_line_that_names_the_simulator(decide: Decide, files: Files, place: str) -> None:
+    assert decide(files) == str(Path.cwd() / place)
+
+
+def test_application_is_examined_once_for_all_test_files(decide: Decide, monkeypatch: pytest.MonkeyPatch) -> None:
+    examined = []
+    expand_use = Source.expand_use
+    monkeypatch.setattr(Source, "expand_use", lambda use: examined.append(use) or expand_use(use))
+    module = "import app{0}\nfixture = 'kube32'\ndef run(): app{0}.run()"
+    files: Files = {f"app{number}.py": module.format((number + 1) % 20) for number in range(20)}
+    files |= {f"test_{number}.py": f"import app{number}\ndef test_it(): app{number}.run()" for number in range(20)}
+    assert not decide(files)
+    assert 40 < len(examined) == len(set(examined))
+
+
+@pytest.mark.slow
+def test_chain_of_deferred_imports_may_be_deeper_than_the_stack(decide: Decide) -> None:
+    files: Files = {
+        f"app{each}.py": f"def start():\n    from app{each + 1} import start as s; s()" for each in range(1500)
+    }
+    assert decide(files | {"app1500.py": HELPERS, "test_it.py": "from app0 import start\ndef test_it(): start()"})
 
 
 MIXED: Files = {"pkg/__init__.py": "1 / 0", "pkg/sim/test_a.py": SIMULATED, "pkg/real/test_b.py": REAL}
