@@ -216,7 +216,8 @@ def pytest_fixture_setup(request: pytest.FixtureRequest) -> Generator[None, Any]
     """
     has_own_cluster = FIXTURE in (request.fixturename, *request.fixturenames)
     needs_watch = request.scope == "function" and has_own_cluster and not request.node.stash.get(_IS_WATCHED, False)
-    if needs_watch and not is_pyfakefs_active():  # The watch imports the simulator, which pyfakefs would unload.
+    # The watch imports the simulator, which pyfakefs would unload, and a project with its own `kube32` does not need.
+    if needs_watch and request.config.stash[CLUSTERS] and not is_pyfakefs_active():
         watch = ExitStack()
         request.node.addfinalizer(watch.close)
         request.node.stash[_IS_WATCHED] = True

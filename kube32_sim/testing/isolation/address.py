@@ -39,11 +39,12 @@ class ProcessAddress:
 
     Attributes:
         cluster: Where the address leads. `lead_to` changes this.
-        has_refused: Whether a client has been refused for lack of a fixture since the owner last reset this.
+        refusal_count: How often a client has been refused for lack of a fixture.
     """
 
     def __init__(self, warn: Callable[[str], None]) -> None:
-        self.has_refused = False
+        self.refusal_count = 0
+        self._unserved_pid: int | None = os.getpid()
         self._warn = warn
         self._listener: Socket | None = None
         self._port = 0
@@ -75,7 +76,8 @@ class ProcessAddress:
         )
 
     def serve(self) -> None:
-        """Begin to answer, unless that has been done. Call this only after imports, because it starts a thread."""
+        """Begin to answer, unless that has been done. This starts a thread, so it should wait until after imports."""
+        self._unserved_pid = None
         if self._server is not None and self._server.pid != os.getpid():
             self._server, self._port = None, 0  # This is a fork, and its parent answers on the inherited port.
         if self._server is None:
@@ -85,7 +87,13 @@ class ProcessAddress:
             with suppress(OptionError):  # Under gevent or eventlet, the tests that need no cluster must still run.
                 self._server = AddressServer(self._listener, self._choose_cluster)
 
+    def serve_early(self) -> None:
+        """Begin to answer, even during imports. A fork does not, because it would take its parent's connections."""
+        if self._unserved_pid == os.getpid():
+            self.serve()
+
     def close(self) -> None:
+        self._unserved_pid = None
         if self._server is not None:
             self._server.close()
             self._server = None
@@ -106,21 +114,20 @@ class ProcessAddress:
 
         Other processes get a 503, which alone can tell them the reason. Here, `except ApiException` would hide that.
         """
-        found = self._find_cluster() if self._server else NO_CLUSTER
+        found = self._find_cluster(self.cluster if self._server else None)
         if isinstance(found, str):
             raise ConnectionRefusedError(ECONNREFUSED, f"kube32-sim: {found}")  # aiohttp shows only `strerror`.
 
-    def _find_cluster(self) -> RunningCluster | str:
+    def _find_cluster(self, cluster: RunningCluster | None) -> RunningCluster | str:
         """Return the running cluster, or else the reason why there is none."""
-        cluster = self.cluster
         if cluster is None:
-            self.has_refused = True
+            self.refusal_count += 1
             return NO_CLUSTER
         return CLOSED if cluster.is_closed else cluster
 
     def _choose_cluster(self) -> RunningCluster | str:
         """Return the cluster for a new connection, or else the reason to refuse it."""
-        cluster = self._find_cluster()
+        cluster = self._find_cluster(self.cluster)
         if isinstance(cluster, str):
             return cluster
         if cluster.engine.options.requires_authentication:  # This includes every cluster that can run local programs.

@@ -29,7 +29,7 @@ from kube32_sim.testing.environment import CLUSTER_SELECTORS, build_proxy_exempt
 from kube32_sim.testing.isolation.address import ProcessAddress
 from kube32_sim.testing.isolation.libraries import ClientSettings, ImportHook
 from kube32_sim.testing.isolation.user_clusters import split_kubeconfigs
-from kube32_sim.testing.isolation.wrappers import install_wrappers, replace_link
+from kube32_sim.testing.isolation.wrappers import Wrappers, replace_link
 
 if TYPE_CHECKING:
     from kube32_sim.client.kubeconfig import Access
@@ -91,7 +91,7 @@ class Defaults:
         self._options = options
         self._address = address
         self._home_variables = _HOME_VARIABLES if has_private_home else ()
-        self._has_wrappers = False
+        self.wrappers: Wrappers | None = None
         self._replaced_paths: set[str] = set()
         self._variables = self._read_variables()  # as this class last left them
         self._outdated = set(self._variables.items())  # the values that `repair` resets
@@ -135,11 +135,10 @@ class Defaults:
         sys.meta_path.insert(0, ImportHook("client.configuration", lambda _: self.configure_clients(keep_loaded=True)))
 
     def wrap_programs(self, servers: Mapping[str, str]) -> None:
-        """Lead kubectl and Helm to the target, even if a script names a user's kubeconfig. See `install_wrappers`."""
+        """Keep kubectl and Helm from a user's kubeconfig that a script names. See `Wrappers`."""
         if servers and not IS_WINDOWS:
-            self._has_wrappers = True
+            self.wrappers = Wrappers(self._directory / "bin", servers, self._directory / _LINK)
             self._write_files()
-            install_wrappers(self._directory / "bin", servers, self._directory / _LINK)
 
     def redirect_in_cluster_config(self) -> None:
         from kube32_sim.testing.isolation.in_cluster import imitate_pod  # Most runs do not have that setting.
@@ -217,7 +216,7 @@ class Defaults:
         """Write the kubeconfig of the process's address and that of the private home, which a test may have changed."""
         if self.target.kubeconfig.parent == self._directory:
             self._replace_file(self.target.kubeconfig, self._address.kubeconfig_text.encode())
-        if self._has_wrappers:
+        if self.wrappers:
             replace_link(self._directory / _LINK, self.target.kubeconfig)
         if self._home_variables:
             with suppress(OSError):  # A test may have removed the cluster's file.

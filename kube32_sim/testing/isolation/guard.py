@@ -55,6 +55,9 @@ class Guard:
         remedies: The sentences that end each refusal.
         has_inherited_proxy: A program that gets the simulator's kubeconfig also needs an exemption from a proxy.
         has_seen_io: The current test has used the network or started a program.
+        has_seen_cluster: A simulated cluster has been started, by a fixture or otherwise.
+        refusal_count: How many refusals have been recorded.
+        before_program: Is called before a subprocess is started.
         record_refusal: Is called with the message of each refusal, which must fail the test even if it is caught.
         cluster_ports: The ports that the simulator's thread serves.
         check_own_port: Is called before a connection to one of those ports is opened or used, and may raise OSError.
@@ -65,6 +68,9 @@ class Guard:
         self.remedies = REMEDIES
         self.has_inherited_proxy = False
         self.has_seen_io = False
+        self.has_seen_cluster = False
+        self.refusal_count = 0
+        self.before_program: Callable[[], None] = lambda: None
         self.cluster_ports: set[int] = set()
         self.check_own_port: Callable[[int], None] = lambda _: None
         self.backups = KubeconfigBackups(clusters)
@@ -135,6 +141,7 @@ class Guard:
         if listener.family in (socket.AF_INET, socket.AF_INET6) and listener.type == socket.SOCK_STREAM:
             self._clusters.note_bound_port(*listener.getsockname()[:2])
             if current_thread().name == THREAD_NAME:
+                self.has_seen_cluster = True
                 self.cluster_ports.add(listener.getsockname()[1])
 
     def _start_program(self, start: Callable[..., None], process: Any, args: Any, *more: Any, **named: Any) -> None:
@@ -161,6 +168,7 @@ class Guard:
         """Refuse a program that is told to use a user's cluster. Return its variables if they must change."""
         __tracebackhide__ = True
         self.has_seen_io = True
+        self.before_program()
         if given is None:
             given = environ | self._exported if "KUBECONFIG" in environ else environ
         variables = {os.fsdecode(name): os.fsdecode(value) for name, value in given.items()}
@@ -259,6 +267,7 @@ class Guard:
         raise IsolationError(message)
 
     def _add_refusal(self, message: str) -> None:
+        self.refusal_count += 1
         self._refusals.append(message)
 
 

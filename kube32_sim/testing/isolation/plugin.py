@@ -15,14 +15,15 @@ import pytest
 
 from kube32_sim.testing.environment import HOST
 from kube32_sim.testing.isolation.address import ProcessAddress
+from kube32_sim.testing.isolation.asking import AskingTests, has_cluster_fixture
 from kube32_sim.testing.isolation.defaults import Defaults, Target, set_kubeconfig_variable
 from kube32_sim.testing.isolation.evidence import find_evidence
 from kube32_sim.testing.isolation.guard import REMEDIES, Guard
 from kube32_sim.testing.isolation.leftover_threads import LeftoverThreads, Owner
 from kube32_sim.testing.isolation.libraries import ClientSettings
 from kube32_sim.testing.isolation.user_clusters import UserClusters, split_kubeconfigs
+from kube32_sim.testing.isolation.wrappers import REFUSAL
 from kube32_sim.testing.options import (
-    CLUSTER_FIXTURES,
     FIXTURE,
     IN_CLUSTER_SETTING,
     ISOLATE_SETTING,
@@ -50,10 +51,6 @@ def ensure_isolation(config: pytest.Config) -> Isolation:
     if _ISOLATION not in config.stash:
         config.stash[_ISOLATION] = Isolation(config)
     return config.stash[_ISOLATION]
-
-
-def _has_cluster_fixture(item: pytest.Item) -> bool:
-    return not CLUSTER_FIXTURES.isdisjoint(getattr(item, "fixturenames", ()))
 
 
 class Isolation:
@@ -84,11 +81,16 @@ class Isolation:
         self.guard = Guard(self.clusters, lambda: self._defaults.target.kubeconfig, warn)
         self.guard.check_own_port = self._check_own_port
         self.guard.has_inherited_proxy = self._defaults.has_inherited_proxy
+        self._runs_whole_suite = runs_whole_suite
+        self._asking = AskingTests(self._lead_wrappers)
+        self._refusals_before_test = 0  # of the address
+        self._reported_wrapper_refusals = 0
         self._has_begun = False
         self._checked_arguments: Sequence[str] | None = None
         self._items: list[pytest.Item] = []  # including those that are deselected later
         if self._is_enabled:
             config.pluginmanager.register(self, "kube32-isolation")
+            config.pluginmanager.register(self._asking, "kube32-asking-tests")
         if setting:
             self._begin()
 
@@ -96,8 +98,29 @@ class Isolation:
         """Begin isolation if the files that pytest's arguments name use the simulator. See `find_evidence`."""
         if self._is_enabled and not self._has_begun and arguments != self._checked_arguments:
             self._checked_arguments = None if unparsed else arguments
-            if find_evidence(self._config, arguments, unparsed=unparsed):
+            if evidence := find_evidence(self._config, arguments, unparsed=unparsed):
+                from kube32_sim.testing.isolation.wrong_guess import GuessCheck
+
                 self._begin()
+                # Only an address that answers can notice a kubectl that a module runs at import.
+                self.guard.before_program = self.address.serve_early
+                check = GuessCheck(
+                    self._config,
+                    evidence,
+                    count_refusals=self._count_refusals,
+                    has_started_cluster=lambda: self.guard.has_seen_cluster,
+                )
+                self._config.pluginmanager.register(check, "kube32-guess-check")
+
+    def _count_refusals(self) -> int:
+        return self.address.refusal_count + self.guard.refusal_count + self._count_wrapper_refusals()
+
+    def _count_wrapper_refusals(self) -> int:
+        return self._defaults.wrappers.count_refusals() if self._defaults.wrappers else 0
+
+    def _lead_wrappers(self, has_asked: bool) -> None:
+        if self._defaults.wrappers:
+            self._defaults.wrappers.choose_kubeconfig(has_asked or self._runs_whole_suite)
 
     def _begin(self) -> None:
         if self._is_enabled and not self._has_begun:
@@ -107,6 +130,9 @@ class Isolation:
             self._defaults.enter(self.clusters.named_kubeconfigs)
             self._defaults.configure_later_imports()
             self._defaults.wrap_programs(self.clusters.list_servers_by_file())
+            self._lead_wrappers(self._asking.has_asked)
+            if self._defaults.wrappers:
+                self.guard.patch(pytest.FixtureRequest, ["_get_active_fixturedef"], self._asking.find_fixture)
             if self._is_in_cluster:
                 self._defaults.redirect_in_cluster_config()
             self.guard.install()
@@ -169,6 +195,7 @@ class Isolation:
     def allow(self, cluster: RunningCluster) -> None:
         """Allow connections to a cluster that the plugin has just started, and begin isolation if necessary."""
         self._allow_port(cluster.engine.port)
+        self._asking.note_request()
         self._begin()
         if self._has_begun:
             self.guard.install()  # Starting the first cluster has imported uvloop, which must be guarded too.
@@ -226,7 +253,7 @@ class Isolation:
     @pytest.hookimpl(tryfirst=True)
     def pytest_collection_modifyitems(self) -> None:
         """Begin isolation if a test needs it, and undo what the imported modules have done to select a cluster."""
-        items = (item for item in self._items if _has_cluster_fixture(item) or item.get_closest_marker(FIXTURE))
+        items = (item for item in self._items if has_cluster_fixture(item) or item.get_closest_marker(FIXTURE))
         if not self._has_begun and next(items, None) is None:
             return
         chosen = self._defaults.read_changed_kubeconfig()
@@ -264,7 +291,8 @@ class Isolation:
         self._threads.owner = Owner(item.nodeid)
         if self._has_begun:
             self._serve_address()
-            self.address.has_refused = False
+            self._refusals_before_test = self.address.refusal_count
+            self._reported_wrapper_refusals = self._count_wrapper_refusals()
             self.guard.has_seen_io = False
             self.guard.backups.undo_mistakes()
             self._defaults.repair()
@@ -299,7 +327,13 @@ class Isolation:
             vars(report).pop("wasxfail", None)
         if self._has_begun:
             setattr(report, _IS_ISOLATED, True)
-            if not message and hasattr(report.longrepr, "addsection"):
+            if (count := self._count_wrapper_refusals()) > self._reported_wrapper_refusals:
+                self._reported_wrapper_refusals = count
+                if report.failed:
+                    report.sections.append(("kube32-sim: isolation", REFUSAL))
+                else:
+                    add_warning(self._config, REFUSAL)
+            elif not message and hasattr(report.longrepr, "addsection"):
                 if self._may_lack_cluster(item, report):
                     report.longrepr.addsection("kube32-sim: isolation", f"{_NO_CLUSTER_HINT} {REMEDIES} {_UNSET_HINT}")
                 elif self._is_assertion_about_kubeconfig(call):
@@ -313,9 +347,9 @@ class Isolation:
 
     def _may_lack_cluster(self, item: pytest.Item, report: pytest.TestReport) -> bool:
         """Return whether isolation could explain a failure."""
-        if self.address.has_refused:
+        if self.address.refusal_count > self._refusals_before_test:
             return True
         # A client that misses its context fails before it connects.
         text = report.longreprtext + report.capstdout + report.capstderr
-        has_cluster = _has_cluster_fixture(item) or self._defaults.process_target is not None
+        has_cluster = has_cluster_fixture(item) or self._defaults.process_target is not None
         return not has_cluster and (self.guard.has_seen_io or bool(re.search("(?i)kube.?config", text)))

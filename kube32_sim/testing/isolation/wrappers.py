@@ -3,6 +3,9 @@
 The guard sees only how a script is started, and not that it goes on to `export KUBECONFIG=~/.kube/config`. Hiding that
 file would take another home directory, where a script misses the user's other files, or a user namespace, where it
 loses its privileges.
+
+Such a script may be meant for a real cluster, and must not pass against the simulator. So unless its test has asked for
+a cluster, it gets a kubeconfig whose address refuses connections. Commands such as `helm template` work with that.
 """
 
 from __future__ import annotations
@@ -11,11 +14,17 @@ import os
 from collections.abc import Mapping
 from contextlib import suppress
 from io import FileIO  # A test may have mocked `open`.
+from json import dumps
 from pathlib import Path
 from shlex import quote
 
 from kube32_sim.apimachinery.mock_defenses.unmocked import is_file, unmocked_os
 
+REFUSAL = (
+    "a script ran kubectl or Helm with your own kubeconfig, and was given an address that refuses connections instead, "
+    "because this run is isolated and the test has not asked for a simulated cluster. To run the script against the "
+    "simulator, add the kube32 fixture. To test a real cluster, give it a run of its own with -o kube32_isolate=false."
+)
 _PROGRAMS = ("kubectl", "helm")
 # The names of the variables have a prefix, because assigning to an exported one would change it for the program.
 _SCRIPT = """#!/bin/sh
@@ -49,31 +58,79 @@ exec {program} "$@"
 """
 
 
-def install_wrappers(directory: Path, servers: Mapping[str, str], kubeconfig: Path) -> None:
-    """Create `directory` with a wrapper for each of the programs that is installed, and put it first on PATH.
+class Wrappers:
+    """The wrappers in a new `directory`, which goes first on PATH.
 
-    `servers` maps each of the user's kubeconfigs to an address in it. A file is replaced with `kubeconfig` only while
-    it has that address, because the suite may write that of its own `Cluster` there.
+    Args:
+        servers: Maps each of the user's kubeconfigs to an address in it. A file is replaced only while it has that
+            address, because the suite may write that of its own `Cluster` there.
+        simulator: The simulator's kubeconfig.
     """
-    programs = [path for name in _PROGRAMS if (path := _find_program(name))]
-    if not programs:
-        return
-    conditions = [
-        f'{{ [ "$1" -ef {quote(path)} ] && command -p grep -qF -e {quote(server)} {quote(path)}; }}'
-        for path, server in servers.items()
-    ]
-    unmocked_os.mkdir(directory)
-    for program in programs:
-        script = _SCRIPT.format(
-            conditions=" ||\n    ".join(conditions),
-            kubeconfig=quote(str(kubeconfig)),
-            directory=quote(str(directory)),
-            program=quote(str(program)),
-        )
-        with FileIO(directory / program.name, "x") as file:
-            file.write(os.fsencode(script))
-        unmocked_os.chmod(directory / program.name, 0o700)
-    os.environ["PATH"] = os.pathsep.join([str(directory), *os.get_exec_path()])
+
+    def __init__(self, directory: Path, servers: Mapping[str, str], simulator: Path) -> None:
+        self._simulator = simulator
+        self._has_asked = False
+        # These files stay outside the directory, because a shell would take them for commands.
+        self._substitute = directory.with_name("substitute")  # a link to the simulator's file or to the next one
+        self._refusing = directory.with_name("refusing")
+        self._refusals = directory.with_name("refusals")  # has a byte for each
+        conditions = [
+            f'{{ [ "$1" -ef {quote(path)} ] && command -p grep -qF -e {quote(server)} {quote(path)}; }}'
+            for path, server in servers.items()
+        ]
+        programs = [path for name in _PROGRAMS if (path := _find_program(name))]
+        unmocked_os.mkdir(directory)
+        for program in programs:
+            script = _SCRIPT.format(
+                conditions=" ||\n    ".join(conditions),
+                kubeconfig=quote(str(self._substitute)),
+                directory=quote(str(directory)),
+                program=quote(str(program)),
+            )
+            _write_file(directory / program.name, script)
+        if programs:
+            os.environ["PATH"] = os.pathsep.join([str(directory), *os.get_exec_path()])
+
+    def choose_kubeconfig(self, has_asked: bool) -> None:
+        if has_asked and self._has_asked:
+            return
+        self._has_asked = has_asked
+        if not has_asked:  # Write it each time, because a script may have changed it with `kubectl config`.
+            _write_file(self._refusing, _format_refusing_kubeconfig(self._refusals))
+        replace_link(self._substitute, self._simulator if has_asked else self._refusing)
+
+    def count_refusals(self) -> int:
+        """Return how many programs have tried to connect with the kubeconfig that refuses them."""
+        return unmocked_os.stat(self._refusals).st_size if is_file(self._refusals) else 0
+
+
+def _format_refusing_kubeconfig(refusals: Path) -> str:
+    """Return a kubeconfig for port 0, on which nothing can listen.
+
+    A client runs a credential plugin only when it is about to connect, so the one in this file records each attempt.
+    """
+    version = "client.authentication.k8s.io/v1"
+    credential = dumps({"apiVersion": version, "kind": "ExecCredential", "status": {"token": "none"}})
+    script = f"echo >>{quote(str(refusals))}; echo kube32-sim: {quote(REFUSAL)} >&2; echo {quote(credential)}"
+    plugin = {"apiVersion": version, "interactiveMode": "Never", "command": "/bin/sh", "args": ["-c", script]}
+    return (
+        "apiVersion: v1\n"
+        "kind: Config\n"
+        'clusters: [{name: kube32-sim, cluster: {server: "https://127.0.0.1:0"}}]\n'
+        f"users: [{{name: kube32-sim, user: {{exec: {dumps(plugin, ensure_ascii=False)}}}}}]\n"
+        "contexts: [{name: kube32-sim, context: {cluster: kube32-sim, user: kube32-sim}}]\n"
+        "current-context: kube32-sim\n"
+    )
+
+
+def _write_file(path: Path, text: str) -> None:
+    """Replace a file atomically, and let only its owner read or run it."""
+    new = path.with_suffix(".new")
+    with suppress(FileNotFoundError):  # A test may have cleaned up the temporary directory.
+        with FileIO(new, "w") as file:
+            file.write(os.fsencode(text))
+        unmocked_os.chmod(new, 0o700)
+        unmocked_os.replace(new, path)
 
 
 def replace_link(link: Path, target: Path) -> None:

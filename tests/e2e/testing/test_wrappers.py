@@ -100,3 +100,75 @@ def test_script_of_a_run_without_the_simulator_reaches_the_users_cluster(suite: 
     suite.write(test_it=HEADER + test)
     suite.run().assert_outcomes(passed=1)
     production.get("configmap/a")
+
+
+SMOKE = """
+def smoke():
+    run_script("export KUBECONFIG=~/.kube/config; kubectl get nodes")
+
+@pytest.fixture(scope="session")
+def dynamic(request):
+    request.getfixturevalue("kube32_session")
+
+@pytest.fixture(scope="session")
+def indirect(dynamic):
+    yield
+    smoke()
+
+@pytest.fixture(scope="session")
+def outer(request):
+    request.getfixturevalue("indirect")
+
+@pytest.fixture
+def around():
+    smoke()
+    yield
+    smoke()
+
+def test_first_request(outer): smoke()
+def test_setup_and_teardown(around, kube32_session): ...
+def test_cached_fixture(outer): smoke()
+
+def test_request_midway(request):
+    request.getfixturevalue("kube32_session")
+    smoke()
+
+def test_real_cluster(): smoke()
+def test_no_connection(): run_script("kubectl --kubeconfig ~/.kube/config config unset users")
+def test_real_cluster_quietly(): run_script("kubectl --kubeconfig ~/.kube/config get nodes 2>/dev/null")
+"""
+
+
+@pytest.mark.parametrize("options", [(), pytest.param(("-n", "1"), marks=pytest.mark.slow)], ids=["serial", "xdist"])
+def test_script_is_refused_unless_its_test_has_asked_for_a_cluster(
+    suite: Suite, production: Kube32, options: tuple[str, ...]
+) -> None:
+    suite.write(test_it=HEADER + SMOKE)
+    result = suite.run("--tb=short", *options)
+    result.assert_outcomes(passed=5, failed=2)
+    reason = "a script ran kubectl * has not asked for a simulated cluster*"
+    result.stdout.fnmatch_lines(["_* test_real_cluster _*", "*connection*refused*", "_* test_real_cluster_q*", reason])
+    assert production.requests() == []
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("production")
+def test_every_test_of_a_suite_cluster_has_asked(suite: Suite, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("REAL_HOME", str(suite.home))
+    suite.write(test_it=HEADER + "def test_it(): run_script('kubectl --kubeconfig $REAL_HOME/.kube/config get nodes')")
+    suite.run("--kube32-cluster").assert_outcomes(passed=1)
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("production")
+def test_helm_renders_but_cannot_connect_without_a_cluster(suite: Suite, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("PATH", str(Path(HELM[4].path()).parent), prepend=os.pathsep)
+    tests = """
+def test_simulated(kube32_session): ...
+def test_template(): run_script("export KUBECONFIG=~/.kube/config; helm create app; helm template app")
+def test_list(): run_script("export KUBECONFIG=~/.kube/config; helm list || true")
+"""
+    suite.write(test_it=HEADER + tests)
+    result = suite.run()
+    result.assert_outcomes(passed=3, warnings=1)
+    result.stdout.fnmatch_lines(["test_it.py::test_list", "*ApiWarning: a script ran kubectl or Helm *"])

@@ -1,0 +1,162 @@
+"""Run suites for a real cluster that seem to use the simulator. A second simulator plays the real cluster."""
+
+import pytest
+
+from kube32_sim.testing import Kube32
+from tests.support.plugin import Suite
+
+pytestmark = pytest.mark.usefixtures("real_run")
+
+CONFTEST = """
+import os, pytest
+
+@pytest.fixture(autouse=True)
+def cluster(request):
+    if not os.environ.get("REAL"):
+        return request.getfixturevalue("kube32")
+"""
+PROBES = """
+import os, pathlib, subprocess, urllib.request, pytest, yaml
+
+def python(path=None):
+    kubeconfig = pathlib.Path(path or os.environ.get("KUBECONFIG", "~/.kube/config")).expanduser()
+    try:
+        urllib.request.urlopen(yaml.safe_load(kubeconfig.read_text())["clusters"][0]["cluster"]["server"]).close()
+    except (OSError, RuntimeError):
+        return False
+    return True
+
+def kubectl():
+    return subprocess.run(["kubectl", "get", "--raw", "/version"]).returncode == 0
+
+def script(command="get --raw /version"):
+    pathlib.Path("probe.sh").write_text(f"export KUBECONFIG=~/.kube/config; kubectl {command}")
+    return subprocess.run(["sh", "probe.sh"]).returncode == 0
+
+def require(is_reachable):
+    if not is_reachable:
+        pytest.skip("no cluster", allow_module_level=True)
+"""
+HEADER = "from probes import *\n"
+PASSING = "def test_unit(): ...\n"
+SKIPPING = "def test_board(): require(python())\n"
+SUMMARY = ["kube32-sim: *conftest.py:6 *", "*-o kube32_isolate=false*-o kube32_isolate=true*"]
+
+with_and_without_xdist = pytest.mark.parametrize(
+    "options", [(), pytest.param(("-n", "2"), marks=pytest.mark.slow)], ids=["serial", "xdist"]
+)
+
+
+@pytest.fixture
+def real_run(suite: Suite, production: Kube32, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("REAL", "1")
+    suite.write(conftest=CONFTEST, probes=PROBES)
+
+
+@pytest.mark.sample(2)
+@with_and_without_xdist
+@pytest.mark.parametrize("client", ["python", "kubectl", "script"])
+def test_run_fails_if_a_test_is_turned_away_and_skips(suite: Suite, client: str, options: tuple[str, ...]) -> None:
+    suite.write(test_it=HEADER + PASSING + SKIPPING.replace("python", client))
+    result = suite.run(*options)
+    result.assert_outcomes(passed=1, skipped=1)
+    assert result.ret == 1
+    result.stdout.fnmatch_lines([*SUMMARY, "The run fails*"])
+    assert "kube32-sim" not in result.stderr.str()
+
+
+@pytest.mark.sample(2)
+@with_and_without_xdist
+@pytest.mark.parametrize(
+    "source",
+    [
+        "pytestmark = pytest.mark.skipif(not kubectl(), reason='no cluster')",
+        "require(python())",
+        "require(python('~/.kube/config'))",
+        "require(script())",
+    ],
+)
+def test_run_fails_if_an_import_is_turned_away_and_nothing_passes(
+    suite: Suite, production: Kube32, source: str, options: tuple[str, ...]
+) -> None:
+    suite.write(test_it=f"{HEADER}{source}\n{PASSING}")
+    result = suite.run(*options)
+    assert result.ret == 1
+    result.stdout.fnmatch_lines(SUMMARY)
+    assert production.requests() == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("source", "options"),
+    [
+        ("def test_a(): python()\ndef test_b(): pytest.skip()", ()),
+        ("@pytest.mark.xfail\ndef test_a(): assert python()", ()),
+        (f"pytestmark = pytest.mark.skipif(not python(), reason='no cluster')\n{PASSING}", ("--collect-only",)),
+    ],
+    ids=["unrelated skip", "xfail", "collect-only"],
+)
+def test_other_results_stand_beside_the_summary(suite: Suite, source: str, options: tuple[str, ...]) -> None:
+    suite.write(test_it=HEADER + source)
+    result = suite.run(*options)
+    assert result.ret == 0
+    result.stdout.fnmatch_lines(SUMMARY)
+
+
+@pytest.mark.slow
+@with_and_without_xdist
+@pytest.mark.parametrize(
+    "source",
+    [
+        "def test_a(): script('version --client'); pytest.skip()",
+        f"{SKIPPING}def test_a(kube32): ...",
+        f"{SKIPPING}from kube32_sim import Cluster\ndef test_a():\n    with Cluster(nodes=0): ...",
+    ],
+    ids=["no refusal", "fixture", "Cluster"],
+)
+def test_guess_is_not_doubted_without_a_refusal_or_with_a_cluster(
+    suite: Suite, source: str, options: tuple[str, ...]
+) -> None:
+    suite.write(test_it=HEADER + source)
+    result = suite.run(*options)
+    assert result.ret == 0
+    result.stdout.no_fnmatch_line("*was turned away*")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("setting", "outcome"), [("false", "passed"), ("true", "skipped")])
+def test_both_remedies_work(suite: Suite, setting: str, outcome: str) -> None:
+    suite.write(test_it=HEADER + SKIPPING)
+    result = suite.run("-o", f"kube32_isolate={setting}")
+    assert result.ret == 0
+    assert result.parseoutcomes() == {outcome: 1}
+
+
+@pytest.mark.slow
+def test_conditionally_ignored_file_is_named(suite: Suite) -> None:
+    conftest = "import os\nif os.environ.get('REAL'):\n    collect_ignore = ['test_simulated.py']"
+    suite.write(conftest=conftest, test_simulated="def test_it(kube32): ...", test_it=HEADER + SKIPPING)
+    result = suite.run()
+    assert result.ret == 1
+    result.stdout.fnmatch_lines(["kube32-sim: *test_simulated.py:1 *"])
+
+
+@pytest.mark.slow
+def test_conftest_that_ends_the_run_gets_the_summary_too(suite: Suite) -> None:
+    suite.write(conftest=f"{CONFTEST}{HEADER}assert python()", test_it=PASSING)
+    suite.run().stderr.fnmatch_lines(SUMMARY)
+
+
+@pytest.mark.sample(1)
+@pytest.mark.parametrize(
+    "source",
+    [
+        "@pytest.fixture\ndef kube32(): ...\ndef test_it(kube32): assert python()",
+        "@pytest.mark.parametrize('kube32', [1])\ndef test_it(kube32): assert python()",
+        "from unittest import mock\n@mock.patch('probes.script')\ndef test_it(kube32): assert python()",
+    ],
+    ids=["fixture", "parametrize", "mock"],
+)
+def test_namesake_of_our_fixture_reaches_the_real_cluster(suite: Suite, source: str) -> None:
+    suite.write(conftest="", test_it=HEADER + source)
+    suite.run().assert_outcomes(passed=1)
