@@ -101,9 +101,11 @@ def _read_paths(paths: Sequence[str], default_namespace: str = "default") -> lis
     return reader.manifests
 
 
-def parse_manifests(values: Iterable[tuple[Any, str]], texts: Iterable[tuple[str, str]] = ()) -> list[Manifest]:
+def parse_manifests(
+    values: Iterable[tuple[Any, str]], texts: Iterable[tuple[str, str]] = (), namespace: str = "default"
+) -> list[Manifest]:
     """Build manifests from parsed (value, source) pairs and then (text, source) pairs, as `read_manifests` would."""
-    reader = _ManifestReader("default")
+    reader = _ManifestReader(namespace)
     for value, source in values:
         reader.add_value(value, source)
     for text, source in texts:

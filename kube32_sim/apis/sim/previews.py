@@ -36,6 +36,7 @@ def _build_spec_schema() -> JsonObject:
                 "Manifests of any kind. Their pods are scheduled in order, after spec.pods.", manifest
             ),
             "text": describe_string("Manifests as YAML or JSON text, as in a file. They follow spec.objects."),
+            "namespace": describe_string("Namespace of the manifests that name none. Defaults to default."),
             "limit": describe_integer("Maximum number of top-ranked nodes to report per pod, or 0 for all."),
         },
     )
@@ -86,6 +87,7 @@ def _build_placement_schema() -> JsonObject:
             "node": describe_string("The selected node, or null if the pod would not be placed."),
             "score": describe_integer("Score of the selected node."),
             "message": describe_string("The scheduler's message."),
+            "result": describe_string("Starts, DoesNotStart, NotPlaced, or NotCreated if admission refuses the pod."),
             "note": describe_string("Additional information, for example that the kubelet would reject the pod."),
             "tieBreak": describe_string_array(
                 "The nodes tied for the best score, if any. The first by name is selected."
@@ -134,7 +136,13 @@ def build_definitions() -> dict[str, JsonObject]:
         "SchedulingPreview": preview,
         "SchedulingPreviewSpec": _build_spec_schema(),
         "SchedulingPreviewStatus": describe_object(
-            "The predicted placements.", {"placements": placements, "workloads": workloads, "warnings": warnings}
+            "The predicted placements.",
+            {
+                "placements": placements,
+                "problems": describe_string_array("Why the answer is no. Omitted if it is yes."),
+                "workloads": workloads,
+                "warnings": warnings,
+            },
         ),
         "SchedulingPreviewPlacement": _build_placement_schema(),
         "SchedulingPreviewNode": _build_node_result_schema(),

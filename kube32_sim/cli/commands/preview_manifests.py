@@ -160,5 +160,4 @@ def print_prediction(parsed: argparse.Namespace, prediction: Prediction) -> int:
     """Print a prediction and return the exit status."""
     if prediction.placements or prediction.outcomes or not prediction.rejections:
         write_stdout(render(prediction, parsed.profile, parsed.output))
-    problems = [*prediction.rejections, *prediction.list_problems()]
-    return print_findings(parsed.output, "yes", problems, prediction.warnings)
+    return print_findings(parsed.output, "yes", prediction.list_all_problems(), prediction.warnings)

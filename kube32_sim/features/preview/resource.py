@@ -161,7 +161,7 @@ def _parse_request(name: str, spec: JsonObject, default_profile: str) -> _Previe
     values = [({**pod, "apiVersion": "v1", "kind": "Pod"}, f"spec.pods[{index}]") for index, pod in enumerate(pods)]
     values += [(obj, f"spec.objects[{index}]") for index, obj in enumerate(objects)]
     try:
-        manifests = parse_manifests(values, [(text, _TEXT_FIELD)])
+        manifests = parse_manifests(values, [(text, _TEXT_FIELD)], spec.get("namespace") or "default")
         if text and not manifests:
             raise ManifestError(f"{_TEXT_FIELD}, no objects found")
         return _PreviewRequest(profile, limit, manifests, bool(spec.get("strict")))

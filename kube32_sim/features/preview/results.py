@@ -141,6 +141,7 @@ class Placement:
         message_gives_reason: Whether `message` says why the pod skipped the scheduler or had to preempt others,
             instead of only repeating the pod and its node.
         replacement: The pod that runs on `node` after a later pod has preempted this one, if it starts there.
+        is_refused: Whether admission, such as a quota, keeps the pod's controller from creating it.
     """
 
     pod: CandidatePod
@@ -154,11 +155,18 @@ class Placement:
     omitted: int = 0
     message_gives_reason: bool = False
     replacement: JsonObject | None = None
+    is_refused: bool = False
 
     @property
     def would_run(self) -> bool:
         """Whether the pod gets a node and starts there. A pod that is preempted counts if its replacement does."""
         return self.replacement is not None or (bool(self.node) and not self.note)
+
+    @property
+    def result(self) -> Literal["Starts", "DoesNotStart", "NotPlaced", "NotCreated"]:
+        if self.would_run or self.node:
+            return "Starts" if self.would_run else "DoesNotStart"
+        return "NotCreated" if self.is_refused else "NotPlaced"
 
     @property
     def final_pod(self) -> JsonObject:
@@ -201,6 +209,10 @@ class Prediction:
             problems.append(f"{self.unstarted} of {total} pods would not pass kubelet admission or not start")
         problems += [f"the rollout of {outcome.name} would be stuck" for outcome in self.outcomes if outcome.stuck]
         return [*problems, *self.failures]
+
+    def list_all_problems(self) -> list[str]:
+        """Return every reason why the answer is no, for the command and the dashboard alike. A yes has none."""
+        return [*self.rejections, *self.list_problems()]
 
 
 def select_best_nodes(nodes: Iterable[str], scores: Mapping[str, int], selected: str, limit: int) -> list[str]:

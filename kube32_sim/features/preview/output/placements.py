@@ -151,6 +151,8 @@ def build_document(prediction: Prediction, profile: str) -> JsonObject:
     """Build the SchedulingPreview object. Do not modify it, because equal node results share one dict."""
     cache = _ResultObjectCache()
     status: JsonObject = {"placements": [_serialize_placement(placement, cache) for placement in prediction.placements]}
+    if problems := prediction.list_all_problems():
+        status["problems"] = problems
     if prediction.outcomes:
         status["workloads"] = list(map(_serialize_outcome, prediction.outcomes))
     if warnings := [*prediction.rejections, *prediction.failures, *format_warnings(prediction.warnings)]:
@@ -180,6 +182,7 @@ def _serialize_placement(placement: Placement, cache: _ResultObjectCache) -> Jso
     if pod.owner:
         obj["owner"] = pod.owner
     obj |= {"node": placement.node or None, "score": placement.score, "message": placement.message}
+    obj["result"] = placement.result
     if placement.note:
         obj["note"] = placement.note
     if placement.tied:

@@ -172,6 +172,7 @@ async def test_response_contains_metadata_spec_and_status(cluster: Engine) -> No
         "node": "a",
         "score": 90,
         "message": "Successfully assigned default/w-0 to a",
+        "result": "Starts",
         "tieBreak": ["a", "b"],
     }
     percentages = {"memory": 80, "esp32.io/gpio": 100}

@@ -221,6 +221,7 @@ status:
     node: esp32-1
     score: 88
     message: Successfully assigned default/web-0 to esp32-1
+    result: Starts
     tieBreak:
     - esp32-1
     - esp32-2
@@ -250,6 +251,9 @@ status:
     node: null
     score: null
     message: 0/2 nodes are available.
+    result: NotPlaced
+  problems:
+  - 1 of 2 pods would not be placed
 """
 
 

@@ -50,6 +50,24 @@ def test_error_speaks_of_the_text(api: Http, text: str, message: str) -> None:
     assert status["details"]["causes"] == [{"reason": "FieldValueInvalid", "field": "spec.text", "message": message}]
 
 
+def test_manifest_without_a_namespace_goes_to_that_of_the_preview(api: Http) -> None:
+    status = api.post(PREVIEWS, {"spec": {"namespace": "kube-public", "text": POD}})["status"]
+    assert status["placements"][0]["namespace"] == "kube-public"
+
+
+def test_yes_has_no_problems(api: Http) -> None:
+    status = api.post(PREVIEWS, {"spec": {"text": POD}})["status"]
+    assert "problems" not in status
+    assert status["placements"][0]["result"] == "Starts"
+
+
+def test_pod_that_gets_a_node_but_does_not_start_is_a_problem(api: Http) -> None:
+    text = POD.replace("image: i", "image: i, envFrom: [{configMapRef: {name: missing}}]")
+    status = api.post(PREVIEWS, {"spec": {"text": text}})["status"]
+    assert status["problems"] == ["1 of 1 pods would not pass kubelet admission or not start"]
+    assert status["placements"][0]["result"] == "DoesNotStart"
+
+
 def test_kubernetes_profile_leaves_the_daemon_pods_of_boards_alone(api: Http) -> None:
     status = api.post(PREVIEWS, {"spec": {"profile": "kubernetes", "text": POD}})["status"]
     assert status.get("warnings", []) == []

@@ -294,7 +294,8 @@ class PlacementReporter:
         for name in islice(unused, max(0, min(missing, self._cluster.max_pods))):
             denied.add(f"{owner.namespace}/{name}")
             pod = {"metadata": {**metadata, "name": name}, "spec": template["spec"]}
-            yield Placement(self._build_candidate(pod, workload), "", None, _POD_NAME.sub(name, message, count=1))
+            refusal = _POD_NAME.sub(name, message, count=1)
+            yield Placement(self._build_candidate(pod, workload), "", None, refusal, is_refused=True)
 
 
 def report_reasons(cluster: ClusterCopy, placements: Iterable[Placement]) -> None:
