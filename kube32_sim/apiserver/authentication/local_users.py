@@ -7,6 +7,7 @@ that is closed before the server looks at it.
 import _socket
 import struct
 from contextlib import suppress
+from functools import lru_cache
 from typing import Any
 
 from kube32_sim.apimachinery.mock_defenses.unmocked import IS_LINUX, unmocked_os
@@ -22,9 +23,9 @@ _NLM_F_REQUEST = 1
 _ALL_STATES = 0xFFFF_FFFF
 _LOOPBACK_INTERFACE = 1  # With 0, the kernel would miss a socket that is bound to the device, as by `curl --interface`.
 _NO_COOKIE = b"\xff" * 8
-# An `nlmsghdr` (length, type, flags), an `inet_diag_req_v2` (family, protocol, states), and its `inet_diag_sockid`
-# (ports, addresses, interface, cookie).
-_REQUEST = struct.Struct("=IHH8x BB2xI HH16s16sI8s")
+_REQUEST_BYTES = 72
+_HEAD = struct.Struct("=IHH8x BB2xI")  # an `nlmsghdr`, and the family, protocol and states of an `inet_diag_req_v2`
+_TAIL = struct.Struct("=H16s16sI8s")  # its `inet_diag_sockid` after the source port
 _REPLY = struct.Struct("=4xH10x 64xII")  # the type in an `nlmsghdr`, and the UID and inode in an `inet_diag_msg`
 
 
@@ -58,22 +59,20 @@ class LocalUsers:
         """
         if self._netlink is None or not client or not server:
             return False
+        before, after = _build_request(client[0], server)
         try:
-            self._netlink.send(_build_request(client, server))
-            reply = self._netlink.recv(_REPLY.size)
-        except OSError:
+            self._netlink.send(before + client[1].to_bytes(2) + after)
+            message_type, uid, inode = _REPLY.unpack(self._netlink.recv(_REPLY.size))
+        except OSError, struct.error:  # The reply that reports an error may be shorter.
             return False
-        message_type, uid, inode = _REPLY.unpack(reply.ljust(_REPLY.size, b"\0"))  # An error may be shorter.
         has_owner = message_type == _SOCK_DIAG_BY_FAMILY and inode != 0
         return has_owner and uid not in self._trusted
 
 
-def _build_request(client: tuple[Any, ...], server: tuple[Any, ...]) -> bytes:
-    family = _socket.AF_INET6 if ":" in client[0] else _socket.AF_INET
-    return _REQUEST.pack(
-        *(_REQUEST.size, _SOCK_DIAG_BY_FAMILY, _NLM_F_REQUEST),
-        *(family, _socket.IPPROTO_TCP, _ALL_STATES),
-        *(_socket.htons(client[1]), _socket.htons(server[1])),
-        *(_socket.inet_pton(family, client[0]), _socket.inet_pton(family, server[0])),
-        *(_LOOPBACK_INTERFACE, _NO_COOKIE),
-    )
+@lru_cache(maxsize=16)
+def _build_request(client_host: str, server: tuple[Any, ...]) -> tuple[bytes, bytes]:
+    """Return the parts of a request before and after the client's port, which is all that differs between most."""
+    family = _socket.AF_INET6 if ":" in client_host else _socket.AF_INET
+    before = _HEAD.pack(_REQUEST_BYTES, _SOCK_DIAG_BY_FAMILY, _NLM_F_REQUEST, family, _socket.IPPROTO_TCP, _ALL_STATES)
+    addresses = (_socket.inet_pton(family, host) for host in (client_host, server[0]))
+    return before, _TAIL.pack(_socket.htons(server[1]), *addresses, _LOOPBACK_INTERFACE, _NO_COOKIE)

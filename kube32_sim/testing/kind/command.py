@@ -67,8 +67,7 @@ def parse_request(arguments: list[str]) -> argparse.Namespace:
 
     paths = [request.kubeconfig] if request.kubeconfig else os.environ.get("KUBECONFIG", "").split(os.pathsep)
     request.kubeconfigs = [_to_absolute_path(path) for path in paths if path] or [os.path.expanduser("~/.kube/config")]
-    if request.config:
-        request.config = _read_config(request.config).hex()
+    request.config = _read_config(request.config).hex() if request.config else None
     return request
 
 

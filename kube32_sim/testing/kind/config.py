@@ -55,7 +55,7 @@ def plan_cluster(request: Namespace) -> ClusterPlan:
         raise KindError(f"--wait: {error}") from None
     try:
         text = decode_text(bytes.fromhex(request.config or ""))
-        config: Any = parse_object(text, dialect="kind") if request.config else _TYPE_FIELDS
+        config: Any = parse_object(text, dialect="kind") if request.config is not None else _TYPE_FIELDS
     except InputError as error:
         raise KindError(f"--config: {error}") from None
     ignored = _check_fields(config, "", {"kind": str, "apiVersion": str, "name": str, "nodes": list}, _IGNORED_FIELDS)

@@ -40,6 +40,7 @@ def test_invalid_command_line_is_rejected(arguments: str, message: str) -> None:
     ("text", "message"),
     [
         ("{", "yaml: line 2: did not find expected"),
+        ("", "the file must contain an object"),
         ("[]", "the file must contain an object"),
         ("kind: Cluster", "apiVersion must be"),
         (HEADER + "node: []", "unknown field node"),
