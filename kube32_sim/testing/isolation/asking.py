@@ -49,7 +49,8 @@ class AskingTests:
         """Stand in for the method through which pytest gets every fixture. No hook is called for a cached one."""
         __tracebackhide__ = True
         definition = find(request, name)
-        if name == "_kube32_loop" or definition in self._asking:
+        is_hashable = name != "request"  # Before pytest 9, the definition of `request` is not.
+        if name == "_kube32_loop" or (is_hashable and definition in self._asking):
             self.note_request()
         return definition
 
