@@ -19,6 +19,7 @@ from kube32_sim.kubelet.pods.worker import PodWorker
 from kube32_sim.kubelet.runtime.interface import RuntimeFeatures, RuntimeView
 from kube32_sim.kubelet.runtime.program import StartFailure
 from kube32_sim.kubelet.state.kubelet import KubeletState, PodEntry
+from kube32_sim.kubelet.state.node import Reset
 from kube32_sim.kubelet.state.pod import AdvanceResult, PodLifecycleEvent, PodState
 from kube32_sim.kubelet.state.rejection import Rejection
 from kube32_sim.options import KubeletRules
@@ -158,9 +159,9 @@ class Platform(ABC):
 
     @abstractmethod
     def recover_from_reset(
-        self, pod: JsonObject, state: PodState, runtime: RuntimeView, reset_at: float, now: float
+        self, pod: JsonObject, state: PodState, runtime: RuntimeView, reset: Reset, now: float
     ) -> AdvanceResult:
-        """Return a pod's state after the node has booted from a brief reset. `state` is current as of `reset_at`."""
+        """Return a pod's state after the node has booted from a brief reset. `state` is current as of the reset."""
 
     @abstractmethod
     def recover_from_power_loss(

@@ -36,6 +36,7 @@ from kube32_sim.kubelet.retry import INITIAL_RETRY_DELAY, MAX_RETRY_DELAY, list_
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.kubelet.runtime.timers import call_after_scripts
 from kube32_sim.kubelet.state.kubelet import KubeletState, PodKey
+from kube32_sim.kubelet.state.node import Reset
 from kube32_sim.kubelet.sync import PodSyncer
 from kube32_sim.kubelet.wait_events import WaitEvents
 from kube32_sim.options import DEFAULT_KUBELET_RULES, HeartbeatConfig, KubeletRules
@@ -43,6 +44,7 @@ from kube32_sim.storage.logs import LogStore
 
 YIELD_EVERY = 8  # pods synced before yielding to the event loop; thousands may be due at once
 
+BROWNOUT_MESSAGE = "Brownout detector was triggered"  # printed by an ESP32 when low voltage resets it
 BOOT_SECONDS = 3.0  # time from reset to first request: ESP-IDF startup, Wi-Fi, DHCP and TLS
 
 type StartMode = Literal["register", "adopt", "boot", "resume"]
@@ -347,16 +349,16 @@ class Kubelet:
         if not power.is_booting and power.next_reset_at is not None and power.next_reset_at <= now:
             power.next_reset_at = now + self.state.fault.seconds
             self._platform.on_power_loss(self._context)
-            self._reboot()
+            self._reboot(BROWNOUT_MESSAGE)
         if power.boot_done_at is None or now < power.boot_done_at:
             return False
         power.boot_done_at = None
-        self._manager.finish_boot(power.reset_at)
+        self._manager.finish_boot(power.last_reset)
         self._node.on_boot()
         return True
 
-    def _reboot(self) -> None:
+    def _reboot(self, message: str = "") -> None:
         power = self.state.power
-        power.reset_at = self._clock.now()
-        power.boot_done_at = power.reset_at + BOOT_SECONDS
+        power.last_reset = Reset(self._clock.now(), message)
+        power.boot_done_at = power.last_reset.at + BOOT_SECONDS
         self._manager.halt()

@@ -14,6 +14,7 @@ from kube32_sim.kubelet.interface import NodeContext, Platform
 from kube32_sim.kubelet.pods.worker import PodWorker
 from kube32_sim.kubelet.restore.probes import restore_failed_probe
 from kube32_sim.kubelet.runtime.cached_pod import CachedPod
+from kube32_sim.kubelet.state.node import Reset
 from kube32_sim.kubelet.state.pod import AdvanceResult
 
 # A pod keeps at most this many intermediate statuses that wait to be published. Older ones are dropped.
@@ -207,11 +208,11 @@ class PodManager:
                 worker.entry.outbox.events = ()
         self.power_off()
 
-    def finish_boot(self, reset_at: float) -> None:
-        """Restart the unfinished pods of a node that has booted from a reset at `reset_at`."""
+    def finish_boot(self, reset: Reset) -> None:
+        """Restart the unfinished pods of a node that has booted from a reset."""
         now = self._clock.now()
         for worker in self._pods:
             if (state := worker.entry.state) is not None:
                 pod = self._platform.get_effective_pod(worker.pod)
-                self.apply(worker, self._platform.recover_from_reset(pod, state, worker.runtime, reset_at, now))
+                self.apply(worker, self._platform.recover_from_reset(pod, state, worker.runtime, reset, now))
         self.requeue_all()

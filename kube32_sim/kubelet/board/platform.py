@@ -22,7 +22,8 @@ from kube32_sim.kubelet.retry import try_call
 from kube32_sim.kubelet.runtime.container_ids import WASM_ID_PREFIX
 from kube32_sim.kubelet.runtime.interface import RuntimeFeatures, RuntimeView
 from kube32_sim.kubelet.state.kubelet import PodEntry
-from kube32_sim.kubelet.state.pod import BROWNOUT_MESSAGE, AdvanceResult, PodLifecycleEvent, PodState
+from kube32_sim.kubelet.state.node import Reset
+from kube32_sim.kubelet.state.pod import AdvanceResult, PodLifecycleEvent, PodState
 from kube32_sim.options import KubeletRules
 
 
@@ -110,9 +111,9 @@ class BoardPlatform(Platform):
         return not state.is_terminal and state.admit_at is None
 
     def recover_from_reset(
-        self, pod: JsonObject, state: PodState, runtime: RuntimeView, reset_at: float, now: float
+        self, pod: JsonObject, state: PodState, runtime: RuntimeView, reset: Reset, now: float
     ) -> AdvanceResult:
-        return AdvanceResult(lifecycle.reboot_board(state, reset_at, now, BROWNOUT_MESSAGE))
+        return AdvanceResult(lifecycle.reboot_board(state, reset.at, now, reset.message))
 
     def recover_from_power_loss(
         self, pod: JsonObject, state: PodState, runtime: RuntimeView, stopped_at: float, now: float

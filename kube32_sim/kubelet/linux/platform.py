@@ -16,12 +16,8 @@ from kube32_sim.kubelet.pods.worker import PodWorker
 from kube32_sim.kubelet.runtime.allocated_resources import build_allocated_pod
 from kube32_sim.kubelet.runtime.interface import RuntimeFeatures, RuntimeView
 from kube32_sim.kubelet.state.kubelet import PodEntry
-from kube32_sim.kubelet.state.pod import (
-    BROWNOUT_MESSAGE,
-    AdvanceResult,
-    PodState,
-    is_waiting_for_hook,
-)
+from kube32_sim.kubelet.state.node import Reset
+from kube32_sim.kubelet.state.pod import AdvanceResult, PodState, is_waiting_for_hook
 from kube32_sim.options import KubeletRules
 
 
@@ -103,9 +99,9 @@ class LinuxPlatform(Platform):
         return not state.is_terminal
 
     def recover_from_reset(
-        self, pod: JsonObject, state: PodState, runtime: RuntimeView, reset_at: float, now: float
+        self, pod: JsonObject, state: PodState, runtime: RuntimeView, reset: Reset, now: float
     ) -> AdvanceResult:
-        return pod_lifecycle.restart_after_reset(pod, state, runtime, reset_at, now, BROWNOUT_MESSAGE)
+        return pod_lifecycle.restart_after_reset(pod, state, runtime, reset.at, now, reset.message)
 
     def recover_from_power_loss(
         self, pod: JsonObject, state: PodState, runtime: RuntimeView, stopped_at: float, now: float

@@ -3,6 +3,7 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from math import inf
+from typing import NamedTuple
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.requests import Amounts
@@ -77,17 +78,24 @@ class ReportState:
     backoff: float = INITIAL_RETRY_DELAY
 
 
+class Reset(NamedTuple):
+    """When a node was reset, and the termination message of the containers that this ended."""
+
+    at: float
+    message: str = ""
+
+
 @dataclass(slots=True)
 class PowerState:
     """The resets of a node.
 
     Attributes:
-        reset_at: The time of the latest reset.
+        last_reset: The latest reset.
         next_reset_at: The time of the next reset, while the node has the `brownout` fault.
         boot_done_at: The end of the boot in progress. Until then, the node runs and sends nothing.
     """
 
-    reset_at: float = 0.0
+    last_reset: Reset = field(default=Reset(at=0.0))
     next_reset_at: float | None = None
     boot_done_at: float | None = None
 

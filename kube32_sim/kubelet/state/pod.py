@@ -14,8 +14,6 @@ INVALID_IMAGE_NAME = "InvalidImageName"
 NEVER_PULL = "ErrImageNeverPull"
 PULL_ERROR_SECONDS = 2.0  # time until the next sync of a real kubelet replaces ErrImagePull with ImagePullBackOff
 
-BROWNOUT_MESSAGE = "Brownout detector was triggered"  # printed by an ESP32 when low voltage resets it
-
 EXIT_SIGKILL = 137
 EXIT_SIGTERM = 143
 EXIT_POWER_LOSS = 255  # reported when no kubelet observed the exit

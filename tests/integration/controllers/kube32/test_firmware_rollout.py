@@ -150,6 +150,17 @@ async def test_bad_firmware_restarts_pods_only_for_the_update_and_the_rollback(c
     assert await count_restarts() == 2
 
 
+@pytest.mark.parametrize("fault", [None, "bad-firmware"], ids=["update", "rollback"])
+async def test_firmware_reboot_is_not_reported_as_a_brownout(cluster, api, fault):
+    await cluster.client.create(PODS, "default", wasm_pod(spec={"nodeName": WORKER}))
+    await set_node_fault(cluster, WORKER, fault)
+    await upload(api)
+    await roll_out(cluster)
+    await cluster.advance(90)
+    (container,) = (await cluster.client.get(PODS, "default", "p"))["status"]["containerStatuses"]
+    assert "message" not in container["lastState"]["terminated"]
+
+
 @also_strict
 async def test_bad_firmware_fails_each_rollout_until_it_is_healed(cluster, api):
     await upload(api)
