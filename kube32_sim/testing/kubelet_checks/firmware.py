@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from hashlib import sha256, shake_128
+from itertools import dropwhile
 from urllib.parse import parse_qsl, urlsplit
 
 from kube32_sim.apimachinery.group_resources import BLOBS, FIRMWARE_ROLLOUTS, LEASES, NODES
 from kube32_sim.apimachinery.meta import get_annotations, get_nested
 from kube32_sim.apis import kube32
 from kube32_sim.apiserver.endpoints.kube32 import MAX_RANGE_BYTES, Kube32Handler
+from kube32_sim.features.history.request_log import ClientRequest
 from kube32_sim.features.why.firmware import HANDSHAKE, describe_missing_step
 from kube32_sim.storage.objects import StoredObject
-from kube32_sim.testing.kubelet_checks.bench import Bench, CheckError, CheckSkippedError
+from kube32_sim.testing.kubelet_checks.bench import WRITE_METHODS, Bench, CheckError, CheckSkippedError
 from kube32_sim.testing.kubelet_checks.evidence import explain_rejected_write
 
 IMAGE_BYTES = MAX_RANGE_BYTES + 1000  # More than one range, and the last one is short for any usual length.
@@ -79,9 +81,10 @@ async def _wait_for_verdict(bench: Bench, digest: str, is_installed: Callable[[]
     start = bench.requests.count
 
     def keeps_trying() -> bool:
-        # A script that is about to report the image may download it again meanwhile. Its heartbeat follows a renewal,
-        # so it has sent one between two of them.
-        return len(bench.list_writes(LEASES, start)) >= 2 and bool(_list_ranges(bench, digest, start))
+        # A script that has accepted the image may download it again until its next heartbeat reports that. The
+        # heartbeat follows a renewal of the Lease, so only a download after one shows that it has refused the image.
+        since_renewal = dropwhile(lambda request: not _is_renewal(request), bench.requests.list_requests(start))
+        return bool(_list_ranges(since_renewal, digest))
 
     await bench.poll(lambda: has_decided() or keeps_trying(), min(bench.timeout, bench.lease_seconds))
 
@@ -153,10 +156,14 @@ def _has_rollout_ended(bench: Bench) -> bool:
     return get_nested(bench.find(FIRMWARE_ROLLOUTS), "status.phase") in ("Complete", "Failed")
 
 
-def _list_ranges(bench: Bench, digest: str, after: int = 0) -> list[tuple[int, int]]:
-    """Return the start and end of each part of an image that was sent, from when `requests.count` was `after`."""
+def _is_renewal(request: ClientRequest) -> bool:
+    return (request.group, request.resource) == LEASES and request.verb in WRITE_METHODS
+
+
+def _list_ranges(requests: Iterable[ClientRequest], digest: str) -> list[tuple[int, int]]:
+    """Return the start and end of each part of an image that the requests have fetched."""
     ranges = []
-    for request in bench.requests.list_requests(after):
+    for request in requests:
         if (request.verb, request.resource, request.name, request.code) == ("get", "firmware", "image", 200):
             query = dict(reversed(parse_qsl(urlsplit(request.uri).query)))  # The server reads a name's first value.
             start, length = int(query["offset"]), min(int(query.get("length", MAX_RANGE_BYTES)), MAX_RANGE_BYTES)
@@ -168,7 +175,7 @@ def _list_ranges(bench: Bench, digest: str, after: int = 0) -> list[tuple[int, i
 def _count_downloaded_bytes(bench: Bench, digest: str) -> int:
     """Return how many different bytes of an image the script has been sent."""
     count = covered_until = 0
-    for start, end in sorted(_list_ranges(bench, digest)):
+    for start, end in sorted(_list_ranges(bench.requests.list_requests(), digest)):
         count += max(0, end - max(start, covered_until))
         covered_until = max(covered_until, end)
     return count

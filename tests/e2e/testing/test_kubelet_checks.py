@@ -7,7 +7,7 @@ import sys
 from contextlib import asynccontextmanager, suppress
 from http.client import HTTPException
 from types import SimpleNamespace
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import aiohttp
 import pytest
@@ -164,6 +164,14 @@ async def test_pods_check_passes_a_watching_script_whose_deletions_arrive_late()
 @pytest.mark.parametrize("style", ["retries-image", "downloads-slowly"])
 async def test_firmware_check_passes_another_correct_way_to_download(style):
     await run_stepped_check("firmware", style)
+
+
+async def test_firmware_check_replaces_the_damaged_image_after_one_retry():
+    async with Engine(nodes=0, clock="virtual") as cluster:
+        bench = SteppedBench(cluster, "retries-image")
+        bench.kubelet.install = Mock(wraps=bench.kubelet.install)
+        await run_check("firmware", bench)
+    assert bench.kubelet.install.call_count == 3  # the damaged image twice, and then the good one
 
 
 async def test_firmware_check_fails_a_kubelet_that_reports_the_damaged_image_only_after_its_replacement():
