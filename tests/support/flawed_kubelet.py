@@ -90,6 +90,8 @@ class Kubelet:
         is_intact = hashlib.sha256(image).hexdigest() == target and self.flaw != "rejects-image"
         if is_intact or self.flaw in ("skips-digest", "trusts-one-range", "trusts-server"):
             self.firmware = {"sha256": target, "state": "confirmed" if self.flaw == "never-confirms" else "Confirmed"}
+        elif self.flaw == "boots-any-bytes":
+            self.firmware["sha256"] = hashlib.sha256(image).hexdigest()
         elif self.flaw != "retries-image":
             self.firmware["failed"] = target
 

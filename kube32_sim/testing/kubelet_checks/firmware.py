@@ -36,17 +36,22 @@ async def check_firmware(bench: Bench) -> None:
 
     # A poll could miss a report that the script soon replaces.
     bench.cluster.registry.add_post_write_hook(NODES, record_running_image)
-    damaged = await _roll_out(bench, "damaged", is_damaged=True)
+    intact = _build_image("damaged")
+    served = intact[:-1] + bytes([intact[-1] ^ 1])
+    damaged = await _roll_out(bench, intact, served=served)
+    # A script may report the digest that it was assigned, or that of the bytes that it has booted.
+    damaged_digests = {damaged, sha256(served).hexdigest()}
 
     def is_installed() -> bool:
-        return damaged in reported
+        return not reported.isdisjoint(damaged_digests)
 
     await _wait_for_verdict(bench, damaged, is_installed)
     if not is_installed():
         await bench.api.delete("firmwarerollout/check")
-        await _expect_update(bench, await _roll_out(bench, "good", is_damaged=False), is_installed)
+        good = _build_image("good")
+        await _expect_update(bench, await _roll_out(bench, good, served=good), is_installed)
     if is_installed():
-        _require_whole_download(bench, damaged)
+        _require_whole_download(bench, damaged, "reported that it runs")
         bench.expected = "the node never reports a damaged image as running"
         raise CheckError(
             f"node {bench.name} reported image {damaged[:12]} as running, although each download of it was damaged",
@@ -55,14 +60,17 @@ async def check_firmware(bench: Bench) -> None:
         )
 
 
-async def _roll_out(bench: Bench, version: str, *, is_damaged: bool) -> str:
-    """Stage an image, create its rollout, and return the digest that it should have."""
+def _build_image(version: str) -> bytes:
     header = f"kube32-version:{version}\0".encode()
     # Like a real image, this is not text, and no two ranges are alike.
-    image = header + shake_128(header).digest(IMAGE_BYTES - len(header))
+    return header + shake_128(header).digest(IMAGE_BYTES - len(header))
+
+
+async def _roll_out(bench: Bench, image: bytes, *, served: bytes) -> str:
+    """Create a rollout of an image whose downloads deliver `served`, and return the image's digest."""
     digest = sha256(image).hexdigest()
     registry = bench.cluster.registry
-    await Kube32Handler(registry).stage_firmware(image[:-1] + bytes([image[-1] ^ 1]) if is_damaged else image)
+    await Kube32Handler(registry).stage_firmware(served)
     # An upload verifies its digest, so put that of the intact image in its place afterwards.
     status = bench.find(BLOBS, kube32.FIRMWARE_BLOB)["status"] | {"sha256": digest}
     await registry.blobs.write(kube32.FIRMWARE_BLOB, **status)
@@ -108,7 +116,7 @@ async def _expect_update(bench: Bench, digest: str, is_futile: Callable[[], bool
     if status.get("phase") == "Failed":
         progress = _describe_download(bench, digest)
         raise CheckError(f"{status['message']}; the image was intact, and the node gave up {progress}", HANDSHAKE)
-    _require_whole_download(bench, digest)
+    _require_whole_download(bench, digest, "reported that it runs")
     if status.get("phase") != "Complete":
         raise _explain_wait(bench, digest)
 
@@ -123,16 +131,16 @@ async def _expect_download(bench: Bench, digest: str, is_over: Callable[[], bool
     while downloaded < IMAGE_BYTES and not is_over():
         if not await bench.expect(f"the node downloads more of image {digest[:12]}", has_progressed):
             if downloaded:
-                _require_whole_download(bench, digest)
+                _require_whole_download(bench, digest, "stopped fetching")
             raise _explain_wait(bench, digest)
         downloaded = _count_downloaded_bytes(bench, digest)
 
 
-def _require_whole_download(bench: Bench, digest: str) -> None:
+def _require_whole_download(bench: Bench, digest: str, action: str) -> None:
     if _count_downloaded_bytes(bench, digest) < IMAGE_BYTES:
         bench.expected = "the node downloads the whole image"
         raise CheckError(
-            f"node {bench.name} stopped fetching image {digest[:12]} {_describe_download(bench, digest)}",
+            f"node {bench.name} {action} image {digest[:12]} {_describe_download(bench, digest)}",
             "GET /apis/kube32.io/v1/firmware/image?sha256=DIGEST&offset=N&length=N until you have it all; a response "
             f"has at most {MAX_RANGE_BYTES} bytes",
         )

@@ -67,11 +67,12 @@ POLLING_FLAWS = {
     "ignores-image": ("firmware", ["report its digest in kube32.io/firmware-sha256, which is 000000000000"]),
     "never-confirms": ("firmware", ["by setting kube32.io/firmware-state to Confirmed; it is confirmed"]),
     "rejects-image": ("firmware", ["node shelf failed to update"]),
-    "trusts-server": ("firmware", ["after downloading 0 of its 263144 bytes"]),
+    "trusts-server": ("firmware", ["that it runs image 2d479ed4f09c after downloading 0 of its 263144 bytes"]),
     "trusts-one-range": ("firmware", ["after downloading 262144 of its 263144 bytes; GET"]),
     "waits-after-one-range": ("firmware", ["after downloading 262144 of its 263144 bytes; GET"]),
     "checks-one-range": ("firmware", ["was intact, and the node gave up after downloading 262144 of its 263144 bytes"]),
     "skips-digest": ("firmware", ["as running, although each download of it was damaged; compare the SHA-256"]),
+    "boots-any-bytes": ("firmware", ["as running, although each download of it was damaged"]),
     "reports-before-checking": ("firmware", ["as running, although each download of it was damaged"]),
 }
 STEPPED_FLAWS = {
