@@ -30,15 +30,13 @@ from kube32_sim.features.preview.cluster_copy.pod_roles import needs_place
 from kube32_sim.features.preview.cluster_copy.running import MAX_PODS, ClusterCopy
 from kube32_sim.features.preview.output import capacity
 from kube32_sim.features.preview.output.explanation import render as render_explanation
+from kube32_sim.features.preview.output.nodes_needed import render_nodes_needed
 from kube32_sim.features.preview.output.placements import render_document
 from kube32_sim.features.preview.output.warnings import Verdict, format_warnings
+from kube32_sim.features.preview.questions.apply.application import ApplyOptions
+from kube32_sim.features.preview.questions.apply.manifests import check_manifests, count_requested_pods
 from kube32_sim.features.preview.questions.apply.placements import PlacementReporter, report_moved_victims
-from kube32_sim.features.preview.questions.apply.prediction import (
-    check_manifests,
-    count_requested_pods,
-    list_other_paces,
-    predict,
-)
+from kube32_sim.features.preview.questions.apply.prediction import predict
 from kube32_sim.features.preview.questions.board_overhead import apply_board_rules
 from kube32_sim.features.preview.questions.drain import drain_nodes, select_nodes
 from kube32_sim.features.preview.questions.explain.explanation import (
@@ -46,7 +44,12 @@ from kube32_sim.features.preview.questions.explain.explanation import (
     explain_placement,
 )
 from kube32_sim.features.preview.questions.how_many.analysis import CapacityAnalysis
-from kube32_sim.features.preview.questions.nodes_needed import count_needed_nodes, count_nodes_to_survive
+from kube32_sim.features.preview.questions.nodes_needed.answer import count_needed_nodes
+from kube32_sim.features.preview.questions.nodes_needed.assessment import Failures
+from kube32_sim.features.preview.questions.plans.races import describe_race
+from kube32_sim.features.preview.questions.plans.steps import ApplyManifests
+from kube32_sim.features.preview.questions.plans.timing import DEFAULT_TIMING, Timing, list_timings
+from kube32_sim.features.preview.questions.plans.trial import carry_out
 from kube32_sim.features.preview.questions.survive import analyze_failures
 from kube32_sim.features.preview.results import CandidatePod, Placement, Prediction, PreviewError, Workload
 from kube32_sim.features.preview.source.state import ClusterState
@@ -101,14 +104,15 @@ async def _run_in_copy(
             pod = _find_pending_pod(parsed.explain, cluster, parsed.namespace)
             audit_pending_pod(cluster, pod)
             return await _explain(parsed, cluster, pod, (), Prediction(()))
+        _, *other_timings = list_timings(cluster, [ApplyManifests(manifests)])
         with show_progress_bar(total, "pods") as cluster.on_pod_created:
-            prediction = await predict(cluster, manifests, details=details, limit=parsed.limit)
+            prediction = await predict(cluster, manifests, ApplyOptions(details=details, limit=parsed.limit))
         cluster.on_pod_created = int
         if not has_question:
             return prediction
         if prediction.rejections:
             raise PreviewError("\n".join(prediction.rejections))
-        return await _answer(parsed, cluster, manifests, prediction)
+        return await _answer(parsed, cluster, manifests, prediction, other_timings)
 
 
 def _print_answer(parsed: argparse.Namespace, answer: Answer) -> int:
@@ -122,7 +126,11 @@ def _print_answer(parsed: argparse.Namespace, answer: Answer) -> int:
 
 
 async def _answer(
-    parsed: argparse.Namespace, cluster: ClusterCopy, manifests: Sequence[Manifest], prediction: Prediction
+    parsed: argparse.Namespace,
+    cluster: ClusterCopy,
+    manifests: Sequence[Manifest],
+    prediction: Prediction,
+    other_timings: Sequence[Timing],
 ) -> Answer:
     """Answer a question about the cluster as it is after the manifests have been applied."""
     if parsed.explain is not None:
@@ -132,11 +140,11 @@ async def _answer(
     answer = await _take_nodes_away(parsed, cluster, prediction)
     if answer.problems:
         return answer
-    # At another pace, the pods can get other nodes, whose loss then has another outcome.
+    # Under another timing, the pods can get other nodes, whose loss then has another outcome.
     tried = [_count_placements(prediction)]
-    for pace in list_other_paces(cluster, manifests):
+    for timing in other_timings:
         async with reopen_copy(cluster, manifests) as copy:
-            other_prediction = await predict(copy, manifests, scripts=False, pace=pace)
+            other_prediction = (await carry_out(copy, [ApplyManifests(manifests)], timing)).prediction
             placements = _count_placements(other_prediction)
             if placements in tried:
                 continue
@@ -144,7 +152,7 @@ async def _answer(
             other = await _take_nodes_away(parsed, copy, other_prediction)
         if other.is_no != answer.is_no:
             no = answer if answer.is_no else other
-            return no._replace(problems=[*no.problems, pace.race_message])
+            return no._replace(problems=[*no.problems, describe_race(cluster, DEFAULT_TIMING, timing)])
     return answer
 
 
@@ -164,13 +172,10 @@ def _list_spared_nodes(parsed: argparse.Namespace, cluster: ClusterCopy) -> froz
 
 
 async def _count_nodes(parsed: argparse.Namespace, cluster: ClusterCopy, manifests: Sequence[Manifest]) -> Answer:
+    failures = Failures(parsed.survive, _list_spared_nodes(parsed, cluster)) if parsed.survive else None
     with show_progress_bar(_EXPECTED_TRIALS, "trials") as progress:
-        if parsed.survive:
-            spared = _list_spared_nodes(parsed, cluster)
-            needed = await count_nodes_to_survive(cluster, manifests, parsed.survive, progress, spared=spared)
-        else:
-            needed = await count_needed_nodes(cluster, manifests, progress)
-    text, document = capacity.render_nodes_needed(parsed.profile, needed)
+        needed = await count_needed_nodes(cluster, manifests, failures, progress)
+    text, document = render_nodes_needed(parsed.profile, needed)
     return Answer(text, document, "number" if needed.is_enough else "no", needed.warnings, needed.failures)
 
 

@@ -1,16 +1,20 @@
-"""Predict what applying manifests, or losing nodes, would do to a cluster, without changing it.
+"""Predict what applying manifests, adding nodes or losing nodes would do to a cluster, without changing it.
 
-`source` reads the cluster, `cluster_copy` runs a temporary copy of it, `questions` change that copy and observe it,
-and `output` formats their answers. `scheduling` runs the scheduler alone, for the searches whose results the copy
-confirms. `resource` serves SchedulingPreview.
+Whether pods run depends on admission, the controllers, the scheduler and the kubelets together. A second model of those
+would drift from the first, so a preview has none. It loads the cluster into a temporary simulator, the *copy*, does
+there what the user would do, and looks at the pods.
 
-`accounting` checks a closed list of risks that the copy cannot show. A check calls `cluster.warnings.add` with one of
-the kinds in `warnings`, and only `output` turns those into text.
+What the user would do is a *plan*: a list of steps that add nodes, delete pods, change something or apply manifests.
+`questions/plans/trial.py` carries one out, usually in a *trial*, after which the copy is restored. A capacity question
+is a search over plans. Arithmetic or the scheduler alone proposes the candidates, because trials are slow, and the plan
+that an answer prints is the one that was tried.
 
-`cluster/preview.py` gives the copy the API of an ordinary cluster, but its controllers skip objects at rest, and a
-kubelet starts only when one of its pods changes. Node failures, new nodes and suggestions run in trials, which
-restore the store afterwards.
+A cluster's components race with each other, so one plan can have several outcomes. A `Timing` fixes how each race ends.
+A yes must hold under every timing that can matter, and a no names a race only if two outcomes have differed.
 
-In `cluster_copy/`, `scope.py` decides what runs, `gaps.py` and `admission.py` find what only the real cluster has,
-`stand_ins.py` acts for it, and `backends.py` follows the pods behind webhooks, DNS and the like.
+- `source` reads the cluster, and `cluster_copy` runs the copy. To save time, its controllers skip objects at rest, and
+  a kubelet starts only when one of its pods changes. `cluster/preview.py` assembles it.
+- `questions` has the plans and the searches, and `scheduling` runs the scheduler alone for them.
+- `accounting` checks a closed list of risks that the copy cannot show, and records them as the kinds in `warnings`.
+- `output` formats the answers, and `resource` serves SchedulingPreview.
 """

@@ -21,7 +21,9 @@ from kube32_sim.client.manifests import Manifest, ManifestError, parse_manifests
 from kube32_sim.features.preview.cluster_copy.control_plane import ControlPlaneFactory
 from kube32_sim.features.preview.cluster_copy.opening import open_copy
 from kube32_sim.features.preview.output.placements import build_document
-from kube32_sim.features.preview.questions.apply.prediction import check_manifests, predict
+from kube32_sim.features.preview.questions.apply.application import ApplyOptions
+from kube32_sim.features.preview.questions.apply.manifests import check_manifests
+from kube32_sim.features.preview.questions.apply.prediction import predict
 from kube32_sim.features.preview.questions.board_overhead import apply_board_rules
 from kube32_sim.features.preview.results import MAX_NODE_RESULTS, Prediction, PreviewError
 from kube32_sim.features.preview.scheduling.profiles import find_strict_conflict
@@ -127,7 +129,7 @@ class PreviewResource:
             state = await offload(partial(apply_board_rules, state, strict=request.strict, firmware=self._firmware))
         factory = self._control_plane_factory
         async with open_copy(state, request.profile, factory, request.manifests, max_pods) as cluster:
-            return await predict(cluster, request.manifests, details=True, limit=request.limit)
+            return await predict(cluster, request.manifests, ApplyOptions(details=True, limit=request.limit))
 
     def _add_settings(self, state: ClusterState, request: _PreviewRequest) -> ClusterState:
         config = self._scheduler_config if request.profile == self._profile.scheduler else None

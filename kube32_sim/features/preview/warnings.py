@@ -81,34 +81,7 @@ class Kind(Enum):
     LOCAL_VOLUME = Definition(
         Severity.REASON, "node-local volumes", "a node-local volume ties these pods to an existing node: {objects}"
     )
-    DAEMON_RACE = Definition(
-        Severity.REASON,
-        "a race for new nodes",
-        "new nodes may not help {objects}, because pending pods race with DaemonSet pods for their room; delete the "
-        "pending pods until the new nodes run their DaemonSet pods",
-    )
-    ROOM_RACE = Definition(
-        Severity.REASON,
-        "a race between workloads",
-        "new nodes may not help {objects}, because the pods of several workloads race for their room",
-    )
-    REPORT_RACE = Definition(
-        Severity.REASON,
-        "a race with the reports of boards",
-        "new nodes may not help {objects}, because the controllers race with the status reports of the boards that get "
-        "the bare Pods; apply the Pods first, and ask again",
-    )
-    RETRY_RACE = Definition(
-        Severity.REASON,
-        "a race with the retries of boards",
-        "new nodes may not help {objects}, because pods that wait for room on their boards race with the rollout",
-    )
-    REPLACEMENT_RACE = Definition(
-        Severity.REASON,
-        "a race between replacements",
-        "replacements race for the remaining room, and their order decides whether there is any for the pods of "
-        "{objects}",
-    )
+    RACE = Definition(Severity.REASON, "a race", "a race decides whether there is room for {objects}: {race}")
 
     SERVER = Definition(Severity.SERVER, "the manifests", "{objects}: {text}")
 
@@ -296,11 +269,6 @@ class Kind(Enum):
         "no boards found, and the kube32 profile ignores cpu, taints and affinity; use --profile kubernetes",
     )
     TOO_LARGE_FOR_BOARDS = Definition(Severity.UNCERTAIN, "pods that are too large", "{hint}")
-    NODE_ORDER = Definition(
-        Severity.UNCERTAIN,
-        "when to add the nodes",
-        "add the nodes before applying the manifests; otherwise {outcome} {objects}",
-    )
     INVALID_OBJECT = Definition(Severity.UNCERTAIN, "ignored objects", "{problem}; {consequence}")
     INVALID_FIELD = Definition(Severity.UNCERTAIN, "invalid or ignored fields", "{objects}: {problem}")
     NOT_FOUND = Definition(

@@ -1,16 +1,16 @@
-"""Turn the census of an experiment into warnings about side effects, and about the pods that the copy leaves out."""
+"""Warn about the side effects of an experiment, and about the pods that the copy leaves out."""
 
 from collections.abc import Collection
 
 from kube32_sim.apimachinery.meta import get_controller_of, get_namespaced_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.features.preview.accounting.census import Census, Fate
 from kube32_sim.features.preview.accounting.new_pods import NewPodChecks, list_persistent_volumes
 from kube32_sim.features.preview.accounting.omissions import (
     COUNTS_AS_READY,
     NEEDS_ROOM,
     list_omitted_pods,
 )
+from kube32_sim.features.preview.accounting.pod_fates import Fate, PodFates
 from kube32_sim.features.preview.accounting.room import count_shortages, list_future_pods
 from kube32_sim.features.preview.accounting.services import (
     report_missing_nodes,
@@ -40,14 +40,14 @@ class Audit:
         self._future_pods = [] if expects_room else list_future_pods(cluster, list_omitted_pods(cluster))
         self._shortages = count_shortages(self._future_pods, cluster.scheduler.algorithm)
 
-    def report(self, census: Census, reported: Collection[str]) -> None:
+    def report(self, fates: PodFates, reported: Collection[str]) -> None:
         """Warn about what the user must know beyond the answer, which names the pods whose keys are `reported`."""
         cluster = self._cluster
-        self._report_backends(census)
+        self._report_backends(fates)
         # Do not warn about the replacement of a failed or preempted pod, because the answer names the original pod.
         log = cluster.experiment.log
         replacements = set(log.replacements.values())
-        for uid, (pod, fate) in census.affected.items():
+        for uid, (pod, fate) in fates.affected.items():
             key = get_namespaced_name(pod)
             if uid in replacements or key in reported:
                 continue
@@ -60,23 +60,23 @@ class Audit:
                 cluster.warnings.add(Kind.OTHER_POD_REPLACED, key)
             elif fate is Fate.NOT_PLACED:
                 cluster.warnings.add(Kind.OTHER_POD_NOT_RUNNING, key)
-        self._future_pods = list_future_pods(cluster, census.left_out.values())
-        self._report_omissions(census)
+        self._future_pods = list_future_pods(cluster, fates.left_out.values())
+        self._report_omissions(fates)
         self.report_shortages(cluster.scheduler.algorithm, cluster.warnings)
-        self.new_pod_checks.report(census, cluster.warnings)
+        self.new_pod_checks.report(fates, cluster.warnings)
 
     def report_shortages(self, algorithm: SchedulingAlgorithm, warnings: Warnings) -> None:
         """Warn about the future pods that had room before the change, and for which `algorithm` now finds none."""
         for shortage in count_shortages(self._future_pods, algorithm) - self._shortages:
             warnings.add(shortage.omission.kind, shortage.key, pods=shortage.omission.pods)
 
-    def _report_omissions(self, census: Census) -> None:
+    def _report_omissions(self, fates: PodFates) -> None:
         """Warn about the pods that the copy does not follow, apart from their room, which `report_shortages` checks."""
-        if not census.left_out:
+        if not fates.left_out:
             return
         store = self._cluster.store
-        departed = census.list_pods(Fate.MOVED, Fate.LOST)
-        changed = {find_workload(store, pod) for pod in (*departed, *census.list_pods(Fate.PLACED, Fate.NOT_PLACED))}
+        departed = fates.list_pods(Fate.MOVED, Fate.LOST)
+        changed = {find_workload(store, pod) for pod in (*departed, *fates.list_pods(Fate.PLACED, Fate.NOT_PLACED))}
         budgets = {budget.key for pod in departed for budget in list_budgets(store, pod)}
         checked = {future.key for future in self._future_pods}
 
@@ -84,23 +84,23 @@ class Audit:
             shares_budget = bool(budgets) and any(budget.key in budgets for budget in list_budgets(store, pod))
             return shares_budget or find_workload(store, pod) in changed
 
-        for pod, omission in census.left_out.values():
+        for pod, omission in fates.left_out.values():
             if omission in COUNTS_AS_READY:
                 # A failed zone can have more pods than are checked for room.
-                may_lack_room = omission in NEEDS_ROOM and pod.key not in checked and bool(census.affected)
+                may_lack_room = omission in NEEDS_ROOM and pod.key not in checked and bool(fates.affected)
                 matters = may_lack_room or is_counted(pod.get_object())
             else:
                 matters = omission not in NEEDS_ROOM
             if matters:
                 self._cluster.warnings.add(omission.kind, pod.key, pods=omission.pods)
 
-    def _report_backends(self, census: Census) -> None:
+    def _report_backends(self, fates: PodFates) -> None:
         cluster = self._cluster
         report_outages(cluster)
-        report_missing_nodes(cluster, census)
+        report_missing_nodes(cluster, fates)
         if not self._is_partial:
-            report_selectors_and_ports(cluster, census)
-        new_pods = census.list_pods(Fate.PLACED)
+            report_selectors_and_ports(cluster, fates)
+        new_pods = fates.list_pods(Fate.PLACED)
         for backend in cluster.backends if cluster.state.has_listed("Pod") else ():
             if backend.name in cluster.experiment.outages or cluster.backends.is_available(backend):
                 continue

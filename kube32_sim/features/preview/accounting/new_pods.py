@@ -28,8 +28,8 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_finished
 from kube32_sim.apiserver.admission.plugins.placement import NODE_SELECTOR
 from kube32_sim.features.preview.accounting.addresses import find_small_cidrs, iter_full_nodes
-from kube32_sim.features.preview.accounting.census import Census, Fate
 from kube32_sim.features.preview.accounting.evidence import FailureEvidence
+from kube32_sim.features.preview.accounting.pod_fates import Fate, PodFates
 from kube32_sim.features.preview.cluster_copy.admission import (
     OPENSHIFT_NODE_SELECTOR,
     PLUGINS_BY_ANNOTATION,
@@ -56,10 +56,10 @@ class NewPodChecks:
         self._store = cluster.store
         self.evidence = FailureEvidence(cluster)
 
-    def report(self, census: Census, warnings: Warnings) -> None:
+    def report(self, fates: PodFates, warnings: Warnings) -> None:
         """Add a warning for each doubt about the new pods."""
         predecessors: dict[Workload, list[JsonObject]] = defaultdict(list)
-        for pod in census.list_pods(Fate.MOVED, Fate.LOST):
+        for pod in fates.list_pods(Fate.MOVED, Fate.LOST):
             predecessors[find_workload(self._store, pod)].append(pod)
         # The pods of a workload are alike, so one for each node is enough.
         samples: dict[Workload, dict[str, JsonObject]] = defaultdict(dict)

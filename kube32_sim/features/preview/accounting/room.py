@@ -48,7 +48,7 @@ def list_future_pods(cluster: ClusterCopy, omitted: Iterable[tuple[StoredObject,
     # The order decides which pod lacks room, so it must be the same before and after the change.
     waiting = sorted((item for item in omitted if item[1] in NEEDS_ROOM), key=lambda item: item[0].key)
     existing = [
-        FuturePod(omission, stored.key, _make_schedulable(cluster, stored.get_object()), exists=True)
+        FuturePod(omission, stored.key, make_schedulable(cluster, stored.get_object()), exists=True)
         for stored, omission in waiting[:MAX_FUTURE_PODS]
     ]
     planned = chain(_iter_stopping_pods(cluster), _iter_waiting_replicas(cluster), _iter_job_pods(cluster))
@@ -79,7 +79,7 @@ def count_shortages(pods: Iterable[FuturePod], algorithm: SchedulingAlgorithm) -
     return shortages
 
 
-def _make_schedulable(cluster: ClusterCopy, pod: JsonObject) -> JsonObject:
+def make_schedulable(cluster: ClusterCopy, pod: JsonObject) -> JsonObject:
     """Return a pod without the fields and volumes that keep the default scheduler from looking for a node."""
     ignored = ("nodeName", "schedulerName", "schedulingGates")
     spec = {name: value for name, value in pod["spec"].items() if name not in ignored}
@@ -102,7 +102,7 @@ def _build_pod(cluster: ClusterCopy, key: str, template: JsonObject) -> JsonObje
     plugins = registry.planner.get_plan(request.resource_type, CREATE).plugins
     with suppress(ApiError):
         plugins.mutate(pod, None, registry.build_write_context(request))
-    return _make_schedulable(cluster, pod)
+    return make_schedulable(cluster, pod)
 
 
 def _iter_stopping_pods(cluster: ClusterCopy) -> Iterator[FuturePod]:
@@ -111,7 +111,7 @@ def _iter_stopping_pods(cluster: ClusterCopy) -> Iterator[FuturePod]:
         node = pod["spec"]["nodeName"]
         if node in cluster.scope.failed_nodes or cluster.store.get_by_uid(pod["metadata"]["uid"]):
             continue
-        twin = _make_schedulable(cluster, build_twin(pod))
+        twin = make_schedulable(cluster, build_twin(pod))
         terms = [{"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}]
         required = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": terms}}
         twin["spec"]["affinity"] = {"nodeAffinity": required}

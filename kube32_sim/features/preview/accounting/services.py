@@ -7,8 +7,8 @@ from kube32_sim.apimachinery.meta import get_labels, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.discovery.endpoints import resolve_target_port
 from kube32_sim.client import DEVICES
-from kube32_sim.features.preview.accounting.census import Census, Fate
 from kube32_sim.features.preview.accounting.omissions import Omission
+from kube32_sim.features.preview.accounting.pod_fates import Fate, PodFates
 from kube32_sim.features.preview.cluster_copy.backends import Backend
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS, WORKLOAD_KINDS
@@ -93,9 +93,9 @@ def _selects_pods_of(backend: Backend, stored: StoredObject) -> bool:
     return backend.selects(get_nested(workload, "spec.template.metadata.labels") or {})
 
 
-def report_selectors_and_ports(cluster: ClusterCopy, census: Census) -> None:
+def report_selectors_and_ports(cluster: ClusterCopy, fates: PodFates) -> None:
     """Warn about the new selectors and the named target ports that match nothing."""
-    for key, departed in _find_affected_services(cluster, census).items():
+    for key, departed in _find_affected_services(cluster, fates).items():
         if backend := cluster.backends.find_service(key):
             # The Service of an idle Device rightly has no pod.
             is_for_device = cluster.store.get(DEVICES.group_resource, key) is not None
@@ -104,12 +104,12 @@ def report_selectors_and_ports(cluster: ClusterCopy, census: Census) -> None:
             _check_named_ports(cluster, key, backend, departed)
 
 
-def _find_affected_services(cluster: ClusterCopy, census: Census) -> dict[str, list[JsonObject]]:
+def _find_affected_services(cluster: ClusterCopy, fates: PodFates) -> dict[str, list[JsonObject]]:
     """Return the keys of the Services that have changed or whose pods have, each with the pods that it has lost."""
     services: dict[str, list[JsonObject]] = {
         key: [] for resource, key in cluster.experiment.undo if resource == SERVICES
     }
-    for pod, fate in census.affected.values():
+    for pod, fate in fates.affected.values():
         for backend in cluster.backends.iter_selecting(pod["metadata"]["namespace"], get_labels(pod)):
             kind, _, key = backend.name.partition(" ")
             if kind == "Service":
@@ -151,16 +151,16 @@ def _has_port(pods: Iterable[JsonObject], port: JsonObject) -> bool:
     return any(resolve_target_port(port, pod) is not None for pod in pods)
 
 
-def report_missing_nodes(cluster: ClusterCopy, census: Census) -> None:
+def report_missing_nodes(cluster: ClusterCopy, fates: PodFates) -> None:
     """Name the backends that the change may need, and whose ready pods are all on nodes that were not found.
 
     The copy treats them as available, because an export may list only some of the nodes.
     """
     nodes = {
-        pod.get_field_value("spec.nodeName") for pod, why in census.left_out.values() if why is Omission.NODE_MISSING
+        pod.get_field_value("spec.nodeName") for pod, why in fates.left_out.values() if why is Omission.NODE_MISSING
     }
     for backend in filter(None, map(cluster.backends.find, sorted(cluster.backends.list_confined_to(nodes)))):
-        if (backend.roles and census.affected) or _has_new_selector(cluster, backend):
+        if (backend.roles and fates.affected) or _has_new_selector(cluster, backend):
             cluster.warnings.add(Kind.SERVICE_ON_MISSING_NODE, str(backend))
 
 

@@ -21,7 +21,7 @@ class RetryTiming(Enum):
     LATE = auto()  # after the rollout
 
 
-def list_rollout_rivals(cluster: ClusterCopy, workloads: Iterable[Workload]) -> list[StoredObject]:
+def list_pods_waiting_for_rollout(cluster: ClusterCopy, workloads: Iterable[Workload]) -> list[StoredObject]:
     """Return the waiting pods on the boards where a rolling update of the workloads would delete pods."""
     store = cluster.store
     rolling = (workload for workload in workloads if workload.kind in ("Deployment", "DaemonSet"))
@@ -35,10 +35,10 @@ def list_rollout_rivals(cluster: ClusterCopy, workloads: Iterable[Workload]) -> 
 async def postpone_retries(
     cluster: ClusterCopy, workloads: Iterable[Workload], timing: RetryTiming | None
 ) -> AsyncIterator[None]:
-    """Decide when the `list_rollout_rivals` are retried, while the block updates the workloads and settles."""
+    """Decide when the waiting pods on their boards are retried, while the block updates the workloads and settles."""
     frozen = cluster.loaded.frozen_pods
-    rivals = list_rollout_rivals(cluster, workloads) if timing else ()
-    held = {pod.uid: pod.get_field_value("spec.nodeName") for pod in rivals if pod.uid not in frozen}
+    competitors = list_pods_waiting_for_rollout(cluster, workloads) if timing else ()
+    held = {pod.uid: pod.get_field_value("spec.nodeName") for pod in competitors if pod.uid not in frozen}
     if not held:
         yield
         return

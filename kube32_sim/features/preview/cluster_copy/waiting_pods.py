@@ -1,4 +1,4 @@
-"""Find the pods that are bound to a node that has had no room for them."""
+"""Find the pods that have had no room, with or without a node."""
 
 from collections import defaultdict
 
@@ -10,7 +10,13 @@ from kube32_sim.features.preview.results import Workload
 from kube32_sim.storage.objects import StoredObject
 
 
+def list_pending_pods(cluster: ClusterCopy) -> list[StoredObject]:
+    """Return the pods that wait for the scheduler to find them a node."""
+    return list(filter(None, (cluster.store.get(PODS, key) for key in sorted(cluster.scheduler.cache.waiting))))
+
+
 def list_waiting_pods(cluster: ClusterCopy) -> list[StoredObject]:
+    """Return the pods that are bound to a board, and wait for room there."""
     unstarted = (pod for pod in cluster.store.list(PODS) if pod.get_field_value("status.phase") == "Pending")
     return [pod for pod in unstarted if is_waiting_for_room(pod.get_object())]
 
@@ -35,9 +41,8 @@ def list_contested_boards(cluster: ClusterCopy) -> set[str]:
     A kubelet retries its waiting pods periodically, and the scheduler may bind a pending pod before or after that.
     """
     store = cluster.store
-    pending = filter(None, (store.get(PODS, key) for key in cluster.scheduler.cache.waiting))
-    everywhere = {find_workload(store, pod.get_object()) for pod in pending}
-    rivals: dict[str, set[Workload]] = defaultdict(everywhere.copy)
+    everywhere = {find_workload(store, pod.get_object()) for pod in list_pending_pods(cluster)}
+    competitors: dict[str, set[Workload]] = defaultdict(everywhere.copy)
     for pod in list_waiting_pods(cluster):
-        rivals[pod.get_field_value("spec.nodeName")].add(find_workload(store, pod.get_object()))
-    return {board for board, workloads in rivals.items() if len(workloads) > 1}
+        competitors[pod.get_field_value("spec.nodeName")].add(find_workload(store, pod.get_object()))
+    return {board for board, workloads in competitors.items() if len(workloads) > 1}

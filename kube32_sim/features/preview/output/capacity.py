@@ -1,4 +1,4 @@
-"""Format the answers of --how-many, --survive, --drain and --nodes-needed as tables, JSON or YAML."""
+"""Format the answers of --how-many, --survive and --drain as tables, JSON or YAML."""
 
 from collections.abc import Iterator, Sequence
 
@@ -13,7 +13,6 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.preview.output.placements import NONE, Row
 from kube32_sim.features.preview.questions.drain import DrainResult
 from kube32_sim.features.preview.questions.how_many.capacity import MAX_PODS, CapacityEstimate, ResourceUsage
-from kube32_sim.features.preview.questions.nodes_needed import NodesNeeded
 from kube32_sim.features.preview.questions.survive import NODE, DomainFailure, FailureAnalysis
 from kube32_sim.features.why.amounts import format_quantity
 
@@ -51,72 +50,10 @@ def render_drain(profile: str, drain: DrainResult) -> tuple[str, JsonObject]:
     if drain.blocked:
         rows = [(item.pod, item.node, item.message) for item in drain.blocked]
         lines += ["", *format_table([("POD", "NODE", "BLOCKED BY"), *rows])]
-    return _render_status(profile, {"drain": status}, lines)
+    return render_status(profile, {"drain": status}, lines)
 
 
-def render_nodes_needed(profile: str, result: NodesNeeded) -> tuple[str, JsonObject]:
-    """Render the result of `--nodes-needed` like `render`."""
-    total = sum(addition.count for addition in result.additions)
-    needed = {
-        "fits": result.is_enough,
-        "total": total,
-        "nodes": [
-            {"like": item.like, "count": item.count, "daemonSetPods": item.daemon_pods}
-            | ({"zone": item.zone} if result.survival else {})
-            for item in result.additions
-        ],
-        "unplaced": list(result.unplaced),
-    }
-    if result.pods_to_move:
-        needed["move"] = list(result.pods_to_move)
-    status: JsonObject = {"nodesNeeded": needed}
-    if result.survival:
-        status["survival"] = _serialize_analysis(result.survival, None)
-    lines = [escape_unprintable(" ".join(_describe_needed_nodes(result, total)))]
-    if total:
-        rows: list[Row] = [("LIKE NODE", *(["ZONE"] if result.survival else []), "ADD", "DAEMONSET PODS")]
-        for item in result.additions:
-            zone = [item.zone or NONE] if result.survival else []
-            rows.append((item.like, *zone, str(item.count), str(item.daemon_pods)))
-        lines += ["", *format_table(rows)]
-    if result.pods_to_move:
-        # The user must delete every one of these pods, so the list is not abbreviated.
-        lines += [
-            "",
-            f"{'Then delete' if total else 'Delete'} these pods, which got no room on their boards and never move "
-            "by themselves. Create those without a controller again.",
-            *(f"  {escape_unprintable(key)}" for key in result.pods_to_move),
-        ]
-    return _render_status(profile, status, lines)
-
-
-def _describe_needed_nodes(result: NodesNeeded, total: int) -> Iterator[str]:
-    survival = result.survival
-    more_nodes = pluralize(total, "more node")
-    if survival and survival.loses_control_plane:
-        yield "No number of nodes helps."
-        yield from _format_control_plane_loss(survival)
-        return
-    if result.unhelped:
-        yield f"More nodes like the existing ones would not help these pods: {format_names(result.unhelped)}."
-    if others := [key for key in result.unplaced if key not in result.unhelped]:
-        yield f"These pods would not run, for the reasons below: {format_names(others)}."
-    if result.unplaced:
-        if total and not survival:
-            yield f"All other pods fit with {more_nodes}."
-        return
-    if survival and survival.worst and not survival.is_survivable:
-        yield f"No number of nodes like the existing ones lets the cluster survive {_describe_loss(survival)}."
-        prefix = f"Even with {more_nodes}, the worst case is" if total else "The worst case is"
-        yield f"{prefix} {_describe_failure(survival.worst, survival)}."
-        return
-    outcome = f"The cluster survives {_describe_loss(survival)}" if survival else "All pods fit"
-    yield f"{outcome} with {more_nodes}." if total else f"{outcome}: no more nodes are needed."
-    if total > 1 and result.must_arrive_together:
-        yield "Add them at the same time, so that pending pods leave room for DaemonSet pods on each."
-
-
-def _render_status(profile: str, status: JsonObject, lines: Sequence[str]) -> tuple[str, JsonObject]:
+def render_status(profile: str, status: JsonObject, lines: Sequence[str]) -> tuple[str, JsonObject]:
     return "\n".join(lines), {**build_document(profile, None, None), "status": status}
 
 
@@ -240,9 +177,9 @@ def _format_failure_summary(analysis: FailureAnalysis, capacity: CapacityEstimat
     elif capacity is not None and analysis.rounds is not None:
         added = f" with {pluralize(analysis.rounds * sum(capacity.per_round), 'pod')} added"
     if analysis.is_survivable:
-        yield f"The cluster survives {_describe_loss(analysis)}{added}: all pods fit on the other nodes."
+        yield f"The cluster survives {describe_loss(analysis)}{added}: all pods fit on the other nodes."
     else:
-        yield from _format_control_plane_loss(analysis)
+        yield from format_control_plane_loss(analysis)
         others = [failure for failure in analysis.failures if not failure.control_plane]
         failed = sum(bool(failure.stranded) for failure in others)
         kind = f"other {analysis.domain_type}" if analysis.loses_control_plane else analysis.domain_type
@@ -251,16 +188,16 @@ def _format_failure_summary(analysis: FailureAnalysis, capacity: CapacityEstimat
     if analysis.worst is not None and not analysis.worst.control_plane:
         needs_more_pods = analysis.is_survivable and bool(analysis.worst.stranded)
         prefix = "With more pods, the worst case is" if needs_more_pods else "The worst case is"
-        yield f"{prefix} {_describe_failure(analysis.worst, analysis)}."
+        yield f"{prefix} {describe_failure(analysis.worst, analysis)}."
 
 
-def _describe_loss(analysis: FailureAnalysis) -> str:
+def describe_loss(analysis: FailureAnalysis) -> str:
     if not analysis.is_workers_only:
         return f"the loss of any {analysis.domain_type}"
     return "the loss of any worker node" if analysis.domain_type == NODE else "the loss of the workers of any zone"
 
 
-def _format_control_plane_loss(analysis: FailureAnalysis) -> Iterator[str]:
+def format_control_plane_loss(analysis: FailureAnalysis) -> Iterator[str]:
     if fatal := [failure for failure in analysis.failures if failure.control_plane]:
         domains = format_noun_and_names(analysis.domain_type, [failure.domain for failure in fatal])
         hosts = format_names([node for failure in fatal for node in failure.control_plane])
@@ -269,7 +206,7 @@ def _format_control_plane_loss(analysis: FailureAnalysis) -> Iterator[str]:
         yield "To fail only the other nodes, add --workers-only."
 
 
-def _describe_failure(failure: DomainFailure, analysis: FailureAnalysis) -> str:
+def describe_failure(failure: DomainFailure, analysis: FailureAnalysis) -> str:
     pods = pluralize(failure.moved, "pod")
     if own := [key for key in failure.stranded if key not in failure.preempted]:
         outcome = f"{len(own)} of its {pods} would have no node ({format_names(own)})"
@@ -286,7 +223,7 @@ def build_document(profile: str, capacity: CapacityEstimate | None, analysis: Fa
     if capacity is not None:
         status["capacity"] = _serialize_capacity(capacity)
     if analysis is not None:
-        status["survival"] = _serialize_analysis(analysis, capacity)
+        status["survival"] = serialize_analysis(analysis, capacity)
     spec = {"profile": profile}
     return {"apiVersion": "sim.kube32.io/v1alpha1", "kind": "CapacityPreview", "spec": spec, "status": status}
 
@@ -329,7 +266,7 @@ def _serialize_usage(usage: ResourceUsage) -> JsonObject:
     return {"resource": usage.resource, **texts, "usedPercent": _compute_used_percent(usage)}
 
 
-def _serialize_analysis(analysis: FailureAnalysis, capacity: CapacityEstimate | None) -> JsonObject:
+def serialize_analysis(analysis: FailureAnalysis, capacity: CapacityEstimate | None) -> JsonObject:
     obj: JsonObject = {"of": analysis.domain_type, "survives": analysis.is_survivable}
     if capacity is not None:
         rounds = None if analysis.unbounded else analysis.rounds

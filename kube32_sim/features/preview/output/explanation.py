@@ -7,8 +7,10 @@ from typing import Any
 from kube32_sim.apimachinery.output.terminal import escape_unprintable, format_table
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.preview.output.placements import NONE, Row, abbreviate_names
+from kube32_sim.features.preview.output.steps import serialize_steps
 from kube32_sim.features.preview.questions.explain.explanation import Explanation
 from kube32_sim.features.preview.questions.explain.pod_changes import ProposedChange
+from kube32_sim.features.preview.questions.plans.steps import ApplyManifests
 from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
 
 _MAX_WIDTH = 40  # longer values are truncated in tables
@@ -61,7 +63,10 @@ def _format_changes(changes: Sequence[ProposedChange], *, wide: bool) -> list[st
             nodes += f"; helps {change.helped} of {change.helped + change.still_pending} pending replicas"
         extra = [change.target, change.field or NONE] if wide else []
         rows.append((change.text, _format_value(change.before), _format_value(change.after), nodes, *extra))
-    return format_table(rows)
+    lines = format_table(rows)
+    if any(isinstance(step, ApplyManifests) for step in changes[0].plan):
+        lines += ["", "Make a change first, and then apply the manifests."]
+    return lines
 
 
 def _format_value(value: Any) -> str:
@@ -97,6 +102,7 @@ def _serialize_change(change: ProposedChange) -> JsonObject:
     if change.field:
         obj["field"] = change.field
     obj |= {"from": change.before, "to": change.after, "nodes": list(change.nodes), "text": change.text}
+    obj["steps"] = serialize_steps(change.plan)
     if change.moved_pod:
         obj["move"] = change.moved_pod
     if change.victims:

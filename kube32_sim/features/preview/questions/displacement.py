@@ -8,12 +8,13 @@ from kube32_sim.apimachinery.group_resources import JOBS, PODS
 from kube32_sim.apimachinery.meta import get_conditions, get_controller_of, get_labels, get_namespaced_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.preview.accounting.audit import Audit
-from kube32_sim.features.preview.accounting.census import Census, Fate, take_census
+from kube32_sim.features.preview.accounting.pod_fates import Fate, PodFates, classify_pods
 from kube32_sim.features.preview.cluster_copy.change_log import find_workload
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.questions.apply.containers import check_replacements
 from kube32_sim.features.preview.questions.apply.placements import PlacementReporter, report_reasons
+from kube32_sim.features.preview.questions.plans.races import REPLACEMENT_RACE
 from kube32_sim.features.preview.questions.pod_order import list_order_dependent_workloads
 from kube32_sim.features.preview.results import Workload
 from kube32_sim.features.preview.warnings import Kind
@@ -36,9 +37,9 @@ class DisplacementCheck:
         """
         cluster = self._cluster
         log = cluster.experiment.log
-        census = take_census(cluster, displaced, nodes)
+        fates = classify_pods(cluster, displaced, nodes)
         uids = dict.fromkeys((*(pod["metadata"]["uid"] for pod in displaced), *log.preemptors))
-        entries = [census.affected[uid] for uid in uids if uid in census.affected]
+        entries = [fates.affected[uid] for uid in uids if uid in fates.affected]
         stranded = [entry.pod for entry in entries if entry.fate is Fate.LOST]
         victims = (pod for pod in stranded if pod["metadata"]["uid"] in log.preemptors)
         cluster.warnings.add(Kind.VICTIM_STRANDED, map(get_namespaced_name, victims))
@@ -46,25 +47,25 @@ class DisplacementCheck:
         # replaces as stranded, and a DaemonSet or static pod of a lost node, which is expected to stop.
         workloads = {find_workload(cluster.store, pod) for pod in stranded}
         reported = {*evicted, *map(get_namespaced_name, (*displaced, *stranded))}
-        for pod, fate in census.affected.values():
+        for pod, fate in fates.affected.values():
             is_replacement = fate is Fate.NOT_PLACED and find_workload(cluster.store, pod) in workloads
             if is_replacement or (is_tied_to_node(pod) and pod["spec"].get("nodeName") in nodes):
                 reported.add(get_namespaced_name(pod))
-        self._audit.report(census, reported)
+        self._audit.report(fates, reported)
         _note_caveats(cluster, displaced, nodes)
         racing = list_order_dependent_workloads(cluster)
-        cluster.warnings.add(Kind.REPLACEMENT_RACE, (workload.display_name for workload in racing))
-        await self._watch_replacements(census)
+        cluster.warnings.add(Kind.RACE, (workload.display_name for workload in racing), race=REPLACEMENT_RACE)
+        await self._watch_replacements(fates)
         if stranded:
             report_reasons(cluster, PlacementReporter(cluster, {}).list_placements())
         else:  # The copy has run one order only, in which these pods were lucky.
             stranded = [entry.pod for entry in entries if find_workload(cluster.store, entry.pod) in racing]
         return list(map(get_namespaced_name, stranded))
 
-    async def _watch_replacements(self, census: Census) -> None:
+    async def _watch_replacements(self, fates: PodFates) -> None:
         """Run the scripts of the new pods, unless an earlier experiment has run those of their workload."""
         store = self._cluster.store
-        pods = [pod for pod in census.list_pods(Fate.PLACED) if find_workload(store, pod) not in self._watched]
+        pods = [pod for pod in fates.list_pods(Fate.PLACED) if find_workload(store, pod) not in self._watched]
         self._watched.update(find_workload(store, pod) for pod in pods)
         await check_replacements(self._cluster, pods)
 

@@ -131,8 +131,8 @@ def _iter_other_orders(
 def _schedule(cluster: ClusterCopy, pods: Sequence[_Pod]) -> tuple[list[tuple[_Pod, str]], list[_Pod]]:
     """Assume pods in the scheduler's cache in turn. Return those that get a node, with its name, and the others.
 
-    A pod may preempt those before it, which come back if anything recreates them. One that would evict a
-    bystander, which may then be lost, gets no node.
+    A pod may preempt those before it, which come back if anything recreates them. One that would evict any
+    other pod, which may then be lost, gets no node.
     """
     cache = cluster.scheduler.cache
     algorithm = cluster.scheduler.algorithm

@@ -5,7 +5,7 @@ remains in the cluster throughout. DaemonSet pods and static pods are lost with 
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Callable, Collection, Hashable, Iterable, Sequence
+from collections.abc import AsyncIterator, Callable, Collection, Hashable, Iterable, Sequence
 from dataclasses import dataclass
 
 from kube32_sim.apimachinery.group_resources import BUDGETS, PODS
@@ -119,6 +119,17 @@ async def analyze_failures(
 
     `progress` is called with the number of nodes after each failure.
     """
+    failures = []
+    async for failure in iter_failures(cluster, domain_type, spared=spared):
+        failures.append(failure)
+        progress(len(failure.nodes))
+    return FailureAnalysis(domain_type, tuple(failures), find_worst_failure(failures), is_workers_only=bool(spared))
+
+
+async def iter_failures(
+    cluster: ClusterCopy, domain_type: str, *, spared: Collection[str], first: str | None = None
+) -> AsyncIterator[DomainFailure]:
+    """Yield the outcome of each failure once it is undone, starting with that of the domain `first`."""
     domains = find_failure_domains(cluster.capture_state(), domain_type, cluster.warnings, spared=spared)
     cluster.start_experiment()
     check = DisplacementCheck(cluster)
@@ -126,8 +137,7 @@ async def analyze_failures(
     static_pods = _group_static_pods(cluster.state)
     fingerprints = fingerprint_nodes(cluster) if domain_type == NODE else {}
     harmless: set[Hashable] = set()  # the fingerprints of the nodes whose failure left nothing to report
-    failures: list[DomainFailure] = []
-    for domain, nodes in domains.items():
+    for domain, nodes in sorted(domains.items(), key=lambda item: item[0] != first):
         pods = list_movable_pods(cluster, nodes)
         keys = tuple(map(get_namespaced_name, pods))
         if control_plane.would_stop(nodes):
@@ -136,21 +146,20 @@ async def analyze_failures(
             else:
                 cluster.warnings.add(Kind.CONTROL_PLANE_NODES_LOST, domain)
             hosts = tuple(sorted(control_plane.names.intersection(nodes)))
-            failures.append(DomainFailure(domain, nodes, len(pods), stranded=keys, control_plane=hosts))
+            failure = DomainFailure(domain, nodes, len(pods), stranded=keys, control_plane=hosts)
         elif fingerprints.get(domain) in harmless:
-            failures.append(DomainFailure(domain, nodes, len(pods), stranded=()))
+            failure = DomainFailure(domain, nodes, len(pods), stranded=())
         else:
             warnings = list(cluster.warnings)
             stranded = await _fail_nodes(cluster, check, nodes, pods)
             lost = (group[0] for group in static_pods if all(pod["spec"]["nodeName"] in nodes for pod in group))
             cluster.warnings.add(Kind.STATIC_POD_LOST, map(get_namespaced_name, lost))
             preempted = tuple(sorted(set(stranded).difference(keys)))
-            failures.append(DomainFailure(domain, nodes, len(pods), stranded=tuple(stranded), preempted=preempted))
+            failure = DomainFailure(domain, nodes, len(pods), stranded=tuple(stranded), preempted=preempted)
             if domain in fingerprints and not stranded and list(cluster.warnings) == warnings:
                 harmless.add(fingerprints[domain])
         _note_broken_budgets(cluster, pods, domain)
-        progress(len(nodes))
-    return FailureAnalysis(domain_type, tuple(failures), find_worst_failure(failures), is_workers_only=bool(spared))
+        yield failure
 
 
 async def _fail_nodes(

@@ -29,13 +29,13 @@ def is_running(pod: JsonObject) -> bool:
     return not is_finished(pod) and not is_pending_or_waiting(pod.get("status") or {})
 
 
-def release_pods(state: ClusterState, pods: Iterable[JsonObject]) -> ClusterState:
+def release_pods(state: ClusterState, pods: Iterable[JsonObject], *, strict: bool = False) -> ClusterState:
     """Return a copy of the state in which boards report the resources of `pods` as free.
 
     Pods that have not started or have already finished use nothing on a board, so they free nothing.
     """
     latest = max(map(get_revision, (*state.nodes, *state.pods)), default=0)
-    return replace(state, nodes=copy_nodes_without_pods(state.nodes, pods, latest))
+    return replace(state, nodes=copy_nodes_without_pods(state.nodes, pods, latest, strict=strict))
 
 
 def copy_nodes_without_pods(

@@ -9,6 +9,7 @@ from kube32_sim.client.manifests import Manifest, parse_manifests
 from kube32_sim.cluster.engine import Engine
 from kube32_sim.cluster.preview import PreviewControlPlane
 from kube32_sim.features.preview.cluster_copy.opening import open_copy
+from kube32_sim.features.preview.questions.apply.application import ApplyOptions
 from kube32_sim.features.preview.questions.apply.prediction import predict
 from kube32_sim.features.preview.results import CandidatePod, Prediction
 from kube32_sim.features.preview.scheduling.profiles import create_dry_run
@@ -99,6 +100,11 @@ def status_of(result):
     return result.json()["status"]
 
 
+def actions_of(result):
+    """Return the actions of the plan in the JSON output of `--nodes-needed`."""
+    return [step["action"] for step in status_of(result)["nodesNeeded"]["steps"]]
+
+
 def names_of(status):
     return [placement["pod"] for placement in status["placements"]]
 
@@ -116,7 +122,7 @@ async def simulate(
 ) -> Prediction:
     """Preview manifests by simulation, even if they are standalone pods."""
     async with open_copy(state, profile, PreviewControlPlane, manifests) as simulator:
-        return await predict(simulator, manifests, details=details)
+        return await predict(simulator, manifests, ApplyOptions(details=details))
 
 
 async def simulate_pods(state: ClusterState, *pods: JsonObject) -> list[tuple[str, str]]:

@@ -10,7 +10,7 @@ from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apis.core.pod.state import is_ready
 from kube32_sim.testing import Kube32
 from tests.integration.features.preview.exports import workload, write_export
-from tests.integration.features.preview.helpers import HOSTNAME, named, status_of
+from tests.integration.features.preview.helpers import HOSTNAME, actions_of, named, status_of
 from tests.support.objects import container, deployment_manifest, manifest, named_pod, pod_template, with_metadata
 
 URGENT_CLASS = named("scheduling.k8s.io/v1", "PriorityClass", "urgent", value=9)
@@ -183,7 +183,7 @@ def test_nodes_needed_finds_nodes_that_help_only_if_they_come_first(preview, opt
     with run_cluster(options) as cluster:
         result = preview(cluster, manifests, "--nodes-needed")
         assert result.exit_code == 0
-        assert "add the nodes before applying the manifests" in result.stderr
+        assert actions_of(result) == ["addNodes", "applyManifests"]
         nodes = build_needed_nodes(result)
         apply(cluster, *nodes)
         apply(cluster, *manifests)
@@ -211,7 +211,7 @@ def test_nodes_needed_finds_boards_for_pending_pods_although_one_more_does_not_h
         apply(cluster, *build_needed_nodes(result))
         assert list_unready(cluster) == []
     assert result.exit_code == 0
-    assert "applying the manifests" not in result.stderr
+    assert actions_of(result) == ["addNodes"]
 
 
 def test_nodes_needed_says_no_if_a_daemon_pod_never_fits_beside_a_replica(preview):
@@ -222,7 +222,7 @@ def test_nodes_needed_says_no_if_a_daemon_pod_never_fits_beside_a_replica(previe
         apply(cluster, *manifests)
         assert list_unready(cluster)
     assert result.exit_code == 1
-    assert "add the nodes before" not in result.stderr
+    assert status_of(result)["nodesNeeded"]["fits"] is False
 
 
 # A pod of the file that a later one preempts

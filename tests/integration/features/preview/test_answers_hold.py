@@ -109,7 +109,7 @@ def test_explain_does_not_advise_a_node_that_earlier_workloads_of_the_file_may_f
     scenario = Scenario(KUBERNETES, [MACHINE], [build_workload("Pod", "old", "10Gi")], manifests)
     answer = ask_about(scenario, "--explain", "new")
     assert "add one linux node like n0" not in [change["text"] for change in answer.status["changes"]]
-    assert "the pods of several workloads race for their room" in answer.stderr
+    assert "the workloads of the manifests race for the nodes" in answer.stderr
 
 
 def test_preview_names_the_race_between_a_pod_and_an_earlier_deployment():

@@ -250,7 +250,7 @@ def test_order_is_named_only_if_it_decides_which_pods_are_stranded(preview_files
 def test_drain_is_refused_if_all_pods_fit_only_by_luck(failing_preview):
     existing = requesting_cpu(("api", "a", "3"), ("web", "a", "1"), ("db", "b", "500m"), ("cache", "c", "2"))
     err = failing_preview([*NODES, machine("c"), *existing], [], *DRAIN)
-    assert "whether there is any for the pods of Deployment/api\n" in err
+    assert "whether there is room for Deployment/api: replacements race" in err
 
 
 # Pooling

@@ -10,12 +10,14 @@ from tests.integration.features.preview.exports import (
     running,
     updated,
     workload,
+    write_export,
 )
 from tests.integration.features.preview.helpers import (
     HOSTNAME,
     NODES,
     SURVIVE,
     WEB,
+    actions_of,
     autoscaler,
     budget,
     machine,
@@ -258,12 +260,34 @@ def sized(name, cpu):
     return machine(name, amounts={"cpu": cpu, "memory": f"{cpu}Gi", "pods": "10"})
 
 
-@pytest.mark.parametrize(("cpu", "like"), [("2", "small"), ("3", "big")])
-def test_nodes_needed_prefers_the_smallest_node_that_works(preview_files, cpu, like):
+@pytest.mark.parametrize(("replicas", "like"), [(4, "small"), (5, "big")])
+def test_nodes_needed_prefers_the_fewest_nodes_and_then_the_smallest(preview_files, replicas, like):
     existing = [sized("big", "4"), sized("small", "2")]
-    result = preview_files(existing, [web(5, containers=requesting(cpu))], "--nodes-needed")
+    result = preview_files(existing, [web(replicas, containers=requesting("2"))], "--nodes-needed")
     assert result.exit_code == 0
-    assert [item["like"] for item in status_of(result)["nodesNeeded"]["nodes"]] == [like]
+    assert status_of(result)["nodesNeeded"]["nodes"] == [{"like": like, "count": 1, "daemonSetPods": 0}]
+
+
+SPREAD_APART = [(3, 20, 1, 18, 1), (2, 8, 2, 8, 2)]
+
+
+@pytest.mark.parametrize(("nodes", "small", "large", "first", "last"), SPREAD_APART)
+def test_nodes_needed_gives_a_second_plan_if_fewer_suffice_after_the_manifests(
+    run_cli, tmp_path, nodes, small, large, first, last
+):
+    manifests = [
+        workload("small", small, containers=requesting("500m")),
+        workload("large", large, containers=requesting("3600m")),
+    ]
+    app = write_export(tmp_path / "app.json", manifests)
+    result = run_cli("preview", "--nodes", f"linux={nodes}", "-f", app, "--nodes-needed", "-o", "json")
+    needed = status_of(result)["nodesNeeded"]
+    assert result.exit_code == 0
+    assert needed["total"] == first
+    assert needed["afterManifests"]["steps"] == [
+        {"action": "applyManifests"},
+        {"action": "addNodes", "nodes": [{"type": "linux", "zone": None, "count": last}]},
+    ]
 
 
 @pytest.mark.parametrize(
@@ -359,8 +383,8 @@ def test_nodes_needed_finds_that_fewer_suffice_if_they_come_first(preview_files)
     result = preview_files([machine("a")], [*small, *large], "--nodes-needed")
     assert result.exit_code == 0
     assert status_of(result)["nodesNeeded"]["total"] == 2
-    assert "add the nodes before applying the manifests" in result.stderr
-    assert "you need 3" in result.stderr
+    assert actions_of(result) == ["addNodes", "applyManifests"]
+    assert "afterManifests" not in status_of(result)["nodesNeeded"]
 
 
 def test_nodes_needed_finds_a_node_for_pods_that_must_share_one(preview_files):
@@ -369,7 +393,7 @@ def test_nodes_needed_finds_a_node_for_pods_that_must_share_one(preview_files):
     result = preview_files(ONE_FREE_CPU, [app], "--nodes-needed")
     assert result.exit_code == 0
     assert status_of(result)["nodesNeeded"]["total"] == 1
-    assert "add the nodes before" in result.stderr
+    assert actions_of(result) == ["addNodes", "applyManifests"]
 
 
 def test_nodes_needed_warns_only_about_the_cluster_with_the_new_nodes(preview_files):

@@ -10,7 +10,7 @@ from kube32_sim.client import DEVICES
 from kube32_sim.cluster.engine import Engine
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_driver_pod
 from tests.integration.features.preview.exports import updated, write_export
-from tests.integration.features.preview.helpers import HOSTNAME, named, names_of, preview, status_of
+from tests.integration.features.preview.helpers import HOSTNAME, actions_of, named, names_of, preview, status_of
 from tests.support import objects
 from tests.support.seeds import choose_size
 
@@ -105,7 +105,7 @@ def test_nodes_needed_adds_a_board_first_so_that_subscribers_leave_room_for_the_
     result = preview_cluster(cluster, manifests, "--nodes-needed")
     assert status_of(result)["nodesNeeded"]["total"] == 1
     assert status_of(result)["nodesNeeded"]["fits"]
-    assert "add the nodes before applying the manifests" in result.stderr
+    assert actions_of(result) == ["addNodes", "applyManifests"]
 
     apply_in_turn(cluster, fleet_node("tap-new-1", "atoms3-lite"), *manifests)
     assert [pod["status"]["phase"] for pod in cluster.list("pods")] == ["Running"] * 4

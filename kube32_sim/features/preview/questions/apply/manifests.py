@@ -73,6 +73,10 @@ def is_workload(manifest: Manifest) -> bool:
     return get_kind_key(manifest.api_version, manifest.kind) in ("Pod", *WORKLOAD_KINDS)
 
 
+def list_workloads(manifests: Iterable[Manifest]) -> list[Workload]:
+    return [Workload(item.namespace, f"{item.kind}/{item.name}") for item in manifests if is_workload(item)]
+
+
 def identify(obj: JsonObject) -> Workload:
     return Workload(obj["metadata"]["namespace"], f"{obj['kind']}/{obj['metadata']['name']}")
 
@@ -348,3 +352,32 @@ def _describe_error(error: ApiError) -> list[str]:
     if error.reason == "Invalid" and causes and all(cause.get("field") for cause in causes):
         return list(dict.fromkeys(f"{cause['field']}: {cause['message']}" for cause in causes))
     return [error.message]
+
+
+def count_requested_pods(manifest: Manifest, nodes: int) -> int:
+    """Estimate the number of pods that a manifest needs. The manifest has not been validated."""
+    if manifest.kind == "DaemonSet":
+        return nodes
+    fields = ("spec.replicas", "spec.parallelism") if is_workload(manifest) else ()
+    counts = [value for name in fields if isinstance(value := get_nested(manifest.obj, name), int)]
+    if isinstance(completions := get_nested(manifest.obj, "spec.completions"), int) and counts:
+        counts.append(completions)
+    return max(0, min(counts, default=int(is_workload(manifest))))
+
+
+def check_manifests(manifests: Sequence[Manifest], nodes: int, max_pods: int) -> None:
+    """Raise PreviewError if a workload is given twice or the manifests need more than `max_pods` pods."""
+    sources: dict[tuple[str, str, str], str] = {}
+    for manifest in manifests:
+        if is_workload(manifest) and manifest.obj["metadata"].get("name") and not list_hook_events(manifest):
+            key = (manifest.kind, manifest.namespace, manifest.name)
+            if key in sources:
+                raise PreviewError(f"{manifest.display_name}: duplicate of the object in {sources[key]}")
+            sources[key] = manifest.source
+    counts = [count_requested_pods(manifest, nodes) for manifest in manifests]
+    if sum(counts) > max_pods:
+        title = manifests[counts.index(max(counts))].display_name
+        raise PreviewError(
+            f"{title}: would create {max(counts)} pods ({sum(counts)} in all manifests), "
+            f"but a preview is limited to {max_pods}"
+        )

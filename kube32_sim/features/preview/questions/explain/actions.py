@@ -17,14 +17,22 @@ from kube32_sim.client import PODS as POD_RESOURCE
 from kube32_sim.client import PRIORITY_CLASSES
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.cluster_copy.change_log import find_workload, list_workload_pods, without_node
-from kube32_sim.features.preview.cluster_copy.new_nodes import ArrivalOrder, add_nodes, schedule_by_size
-from kube32_sim.features.preview.cluster_copy.pod_moves import move_pods
+from kube32_sim.features.preview.cluster_copy.new_nodes import schedule_by_size
 from kube32_sim.features.preview.cluster_copy.pod_roles import honors_deletion_cost, needs_place
-from kube32_sim.features.preview.cluster_copy.retries import retry_failed_daemons
+from kube32_sim.features.preview.cluster_copy.retries import postpone_retries, retry_failed_daemons
 from kube32_sim.features.preview.cluster_copy.running import MAX_JOB_BACKOFF, ClusterCopy
 from kube32_sim.features.preview.cluster_copy.stand_ins import build_twin
-from kube32_sim.features.preview.questions.apply.manifests import Applier
+from kube32_sim.features.preview.questions.apply.manifests import Applier, list_workloads
 from kube32_sim.features.preview.questions.explain.pod_changes import ProposedChange
+from kube32_sim.features.preview.questions.plans.steps import (
+    AddNodes,
+    ApplyManifests,
+    DeletePods,
+    MakeChanges,
+    Plan,
+    Step,
+)
+from kube32_sim.features.preview.questions.plans.timing import Timing
 from kube32_sim.features.preview.results import Workload
 from kube32_sim.features.preview.source.decoding import RESOURCE_TYPES
 from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS, WORKLOAD_KINDS
@@ -54,7 +62,11 @@ def get_owner(cluster: ClusterCopy, workload: Workload) -> StoredObject | None:
 def list_replicas(cluster: ClusterCopy, workload: Workload) -> list[JsonObject]:
     """Return the pods of a workload that are not being deleted, even if the copy lacks the workload's own object."""
     store = cluster.store
-    if owner := get_owner(cluster, workload):
+    if workload.kind == "Pod":
+        owner = store.get(PODS, f"{workload.namespace}/{workload.name}")
+    else:
+        owner = get_owner(cluster, workload)
+    if owner:
         return [pod.get_object() for pod in list_workload_pods(store, owner) if not pod.deleting]
     # Search the JSON for the name first, to avoid decoding every pod of the namespace.
     named = (pod for pod in store.list(PODS, workload.namespace) if workload.name.encode() in pod.raw)
@@ -63,62 +75,65 @@ def list_replicas(cluster: ClusterCopy, workload: Workload) -> list[JsonObject]:
     ]
 
 
-async def make_changes(
-    cluster: ClusterCopy,
-    changes: Sequence[ProposedChange],
-    pod: JsonObject,
-    workload: Workload,
-    manifests: Sequence[Manifest],
-    *,
-    order: ArrivalOrder,
-    last: Workload | None = None,
-) -> Sequence[Manifest]:
-    """Make changes for a pod of a workload, let the copy settle, and return the manifests that are then to be applied.
+def build_plan(
+    changes: Sequence[ProposedChange], pod: JsonObject, workload: Workload, manifests: Sequence[Manifest]
+) -> Plan:
+    """Return the steps that make changes for a pod of a workload, and then apply the manifests.
 
-    The pending pods get to any new room in the given `order`, other than those of the workload `last`.
+    Raises InapplicableChangeError if the workload's manifest lacks a field that is to be changed.
+    """
+    own = next((item for item in manifests if list_workloads([item]) == [workload]), None)
+    if own is not None and any(change.edit for change in changes):
+        manifests = [replace(own, obj=_edit(own.obj, changes)) if item is own else item for item in manifests]
+    plan: list[Step] = []
+    if nodes := {change.target.removeprefix("node/"): change.new_node for change in changes if change.new_node}:
+        plan.append(AddNodes(nodes))
+    if others := [change for change in changes if change.edit or change.fixed_node or change.deleted_pod]:
+        plan.append(MakeChanges(others, pod, workload, own))
+    if keys := [change.moved_pod for change in changes if change.moved_pod]:
+        plan.append(DeletePods(keys))
+    return [*plan, ApplyManifests(manifests)] if manifests else plan
+
+
+async def make_changes(cluster: ClusterCopy, step: MakeChanges, timing: Timing) -> None:
+    """Make changes, and let the copy settle.
 
     Raises:
         ApiError: The API server rejects a change.
         InapplicableChangeError: A change cannot be made.
     """
-    # A pod that has given up preempting in the copy never does in a cluster, and may take the room that a change frees.
-    cluster.scheduler.preemptions.clear()
-    # Pending pods race for the room of an uncordoned node or a deleted pod, as they do for that of a new node.
-    holds_pods = order.is_by_size and not any(change.new_node for change in changes)
-    if holds_pods:
-        cluster.scheduler.hold_back(lambda pod: True)
-    for change in changes:
-        if change.kind == "priority":
-            priority_class = {"metadata": {"name": _PRIORITY_CLASS}, "value": change.after}
-            await cluster.client.create(PRIORITY_CLASSES, "", priority_class)
-        if change.deleted_pod:
-            await _delete_for_good(cluster, change.deleted_pod)
-        if change.fixed_node:
-            await _fix_node(cluster, change.fixed_node)
-        if change.new_node:
-            await add_nodes(cluster, {change.target.removeprefix("node/"): change.new_node}, order, last=last)
-    if holds_pods:
+    async with postpone_retries(cluster, [step.workload], timing.retries):
+        # Pending pods race for the room of an uncordoned node or a deleted pod, as they do for that of a new node.
+        if timing.arrival.is_by_size:
+            cluster.scheduler.hold_back(lambda pod: True)
+        for change in step.changes:
+            if change.kind == "priority":
+                priority_class = {"metadata": {"name": _PRIORITY_CLASS}, "value": change.after}
+                await cluster.client.create(PRIORITY_CLASSES, "", priority_class)
+            if change.deleted_pod:
+                await _delete_for_good(cluster, change.deleted_pod)
+            if change.fixed_node:
+                await _fix_node(cluster, change.fixed_node)
+        if timing.arrival.is_by_size:
+            await cluster.settle()
+            await schedule_by_size(cluster, timing.arrival, last=timing.last)
+        if any(change.edit for change in step.changes):
+            await _edit_workload(cluster, step)
         await cluster.settle()
-        await schedule_by_size(cluster, order, last=last)
-    if any(change.edit for change in changes):
-        own = next(
-            (item for item in manifests if Workload(item.namespace, f"{item.kind}/{item.name}") == workload), None
-        )
-        if own is not None:
-            edited = replace(own, obj=_edit(own.obj, changes))
-            manifests = [edited if item is own else item for item in manifests]
-            if own.kind in ("Pod", "Job"):  # Their pod spec is immutable.
-                await Applier(cluster).delete_existing(own)
-        elif owner := get_owner(cluster, workload):
-            await _update_workload(cluster, workload, owner, changes)
-        else:
-            others = [item for item in list_replicas(cluster, workload) if get_name(item) != get_name(pod)]
-            for replica in (pod, *map(without_node, filter(needs_place, others))):
-                await _replace_pod(cluster, replica, changes)
-    await cluster.settle()
-    await retry_failed_daemons(cluster)
-    await move_pods(cluster, (change.moved_pod for change in changes if change.moved_pod))
-    return manifests
+        await retry_failed_daemons(cluster)
+
+
+async def _edit_workload(cluster: ClusterCopy, step: MakeChanges) -> None:
+    changes, pod, workload, manifest = step
+    if manifest is not None:
+        if manifest.kind in ("Pod", "Job"):  # Their pod spec is immutable.
+            await Applier(cluster).delete_existing(manifest)
+    elif owner := get_owner(cluster, workload):
+        await _update_workload(cluster, workload, owner, changes)
+    else:
+        others = [item for item in list_replicas(cluster, workload) if get_name(item) != get_name(pod)]
+        for replica in (pod, *map(without_node, filter(needs_place, others))):
+            await _replace_pod(cluster, replica, changes)
 
 
 def _edit(obj: JsonObject, changes: Sequence[ProposedChange]) -> JsonObject:

@@ -15,7 +15,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.accounting.audit import Audit
-from kube32_sim.features.preview.accounting.census import take_census
+from kube32_sim.features.preview.accounting.pod_fates import classify_pods
 from kube32_sim.features.preview.cluster_copy.opening import reopen_copy
 from kube32_sim.features.preview.cluster_copy.pod_moves import needs_moving
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
@@ -128,13 +128,13 @@ async def explain_placement(
         changes = sorted(await search.find_single_changes(), key=lambda change: change.sort_key)
         pair = () if changes else await search.find_pair()
     if trials.lost_race and not any(change.new_node for change in changes):
-        cluster.warnings.add(trials.lost_race, candidate.key)
+        cluster.warnings.add(Kind.RACE, f"{candidate.key} on a new node", race=trials.lost_race)
     return Explanation(placement, cluster.profile.scheduler, changes=tuple(changes), change_pair=pair)
 
 
 def audit_pending_pod(cluster: ClusterCopy, placement: Placement) -> None:
     """Warn about what the explanation of an existing pending pod leaves out, given a copy that has only settled."""
-    Audit(cluster).report(take_census(cluster), {placement.pod.key, *(victim.pod for victim in placement.victims)})
+    Audit(cluster).report(classify_pods(cluster), {placement.pod.key, *(victim.pod for victim in placement.victims)})
     if node := get_nested(placement.pod.obj, "status.nominatedNodeName"):
         stopping = (pod for pod in cluster.state.pods if pod["spec"].get("nodeName") == node and is_terminating(pod))
         cluster.warnings.add(Kind.VICTIMS_STOPPING, map(get_namespaced_name, stopping), node=node)
@@ -249,6 +249,7 @@ class _ChangeSearch:
                 victims=result.victims,
                 helped=result.helped,
                 still_pending=result.still_pending,
+                plan=result.plan,
             )
             for change in changes
         )

@@ -8,7 +8,7 @@ from kube32_sim.apimachinery.meta import get_controller_of, get_labels
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import get_node_type_name, reports_free_resources
 from kube32_sim.apis.core.taints import NOT_READY, UNREACHABLE
-from kube32_sim.features.preview.cluster_copy.new_nodes import NodeTemplate, list_node_templates
+from kube32_sim.features.preview.cluster_copy.node_templates import NodeTemplate, list_node_templates
 from kube32_sim.features.preview.cluster_copy.pod_roles import honors_deletion_cost, is_tied_to_node
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.cluster_copy.waiting_pods import list_waiting_pods
@@ -155,8 +155,9 @@ def propose_node_additions(
     Machines like the existing ones come before the built-in types. Boards are added by type, in each zone.
     """
     taken = scheduler.table.nodes
-    for template in list_node_templates(cluster, list_waiting_pods(cluster)):
-        if not reports_free_resources(template.node) and _has_room(scheduler, pod, template.node):
+    for template in list_node_templates(cluster, (pod.raw for pod in list_waiting_pods(cluster))):
+        is_machine = not reports_free_resources(template.node)
+        if is_machine and not template.is_moved and _has_room(scheduler, pod, template.node):
             kind = get_node_type_name(template.node)
             text = " ".join(filter(None, ("add one", kind, "node like", template.name)))
             target = f"node/{_generate_unique_name(f'{template.name}-new', taken)}"

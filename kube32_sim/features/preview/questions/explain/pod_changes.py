@@ -13,7 +13,8 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod import REQUIRED
 from kube32_sim.apis.core.pod.requests import get_container_requests_or_limits
 from kube32_sim.apiserver.admission.plugins.wasm_overhead import set_overhead
-from kube32_sim.features.preview.cluster_copy.new_nodes import NodeTemplate
+from kube32_sim.features.preview.cluster_copy.node_templates import NodeTemplate
+from kube32_sim.features.preview.questions.plans.steps import Plan
 from kube32_sim.features.preview.scheduling.dry_run import DryRunScheduler
 from kube32_sim.features.why.amounts import format_quantity
 from kube32_sim.kestrel.filters import find_untolerated_taint
@@ -63,6 +64,7 @@ class ProposedChange:
         nodes: The nodes on which the pod then fits.
         victims: `namespace/name` of the pods that would be preempted after the change.
         helped, still_pending: How many of the workload's pods would then start, and how many would still not run.
+        plan: The steps that were tried.
     """
 
     kind: str
@@ -81,6 +83,7 @@ class ProposedChange:
     victims: tuple[str, ...] = ()
     helped: int = 0
     still_pending: int = 0
+    plan: Plan = ()
 
     @property
     def sort_key(self) -> tuple[int, float, int, str]:

@@ -2,7 +2,7 @@
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
-from itertools import product
+from functools import partial
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.errors import ApiError
@@ -11,30 +11,24 @@ from kube32_sim.apimachinery.meta import get_namespaced_name, get_revision
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_active
 from kube32_sim.client.manifests import Manifest
-from kube32_sim.features.preview.accounting.census import Fate, take_census
-from kube32_sim.features.preview.cluster_copy.change_log import find_workload, list_workload_pods
-from kube32_sim.features.preview.cluster_copy.new_nodes import (
-    ArrivalOrder,
-    has_daemon_race,
-    has_pending_rivals,
-    list_arrival_orders,
-)
+from kube32_sim.features.preview.accounting.pod_fates import Fate, classify_pods
+from kube32_sim.features.preview.cluster_copy.change_log import find_workload
 from kube32_sim.features.preview.cluster_copy.pod_roles import describe_startup_problem, is_tied_to_node
-from kube32_sim.features.preview.cluster_copy.retries import postpone_retries
 from kube32_sim.features.preview.cluster_copy.running import MAX_FAILED_PODS, ClusterCopy
 from kube32_sim.features.preview.cluster_copy.waiting_pods import list_contested_boards, list_waiting_pods
-from kube32_sim.features.preview.questions.apply.pace import DEFAULT_PACE, Pace, list_retry_paces
 from kube32_sim.features.preview.questions.apply.placements import PlacementReporter, count_desired_pods
-from kube32_sim.features.preview.questions.apply.prediction import list_other_paces, predict
 from kube32_sim.features.preview.questions.explain.actions import (
     InapplicableChangeError,
+    build_plan,
     get_owner,
     list_replicas,
-    make_changes,
 )
 from kube32_sim.features.preview.questions.explain.pod_changes import ProposedChange
+from kube32_sim.features.preview.questions.plans.races import describe_race
+from kube32_sim.features.preview.questions.plans.steps import ApplyManifests, Plan
+from kube32_sim.features.preview.questions.plans.timing import DEFAULT_TIMING, Timing, list_timings
+from kube32_sim.features.preview.questions.plans.trial import carry_out
 from kube32_sim.features.preview.results import Placement, Prediction, Workload
-from kube32_sim.features.preview.warnings import Kind
 
 
 class TrialResult(NamedTuple):
@@ -51,13 +45,11 @@ class TrialResult(NamedTuple):
     victims: tuple[str, ...]
     helped: int
     still_pending: int
+    plan: Plan
 
 
-class _Arrival(NamedTuple):
-    """The order in which pending pods get to new room, and the workload whose pods come last despite that order."""
-
-    order: ArrivalOrder
-    last: Workload | None = None
+class _HarmfulChangeError(Exception):
+    """A change has done harm even before the manifests are applied."""
 
 
 class SuggestionTrials:
@@ -71,7 +63,7 @@ class SuggestionTrials:
 
     Attributes:
         missing: The number of the workload's pods that do not run without a change.
-        lost_race: The warning about the race that decides whether a new node helps, if there is one.
+        lost_race: The description of the race that decides whether a new node helps, if there is one.
     """
 
     def __init__(
@@ -94,8 +86,8 @@ class SuggestionTrials:
         self._problems = _list_other_problems(prediction).union(prediction.implied_failures)
         self._outages = set(explained.experiment.outages)
         self._contested_boards = list_contested_boards(cluster)
-        self._baselines: dict[Pace, Counter[Workload]] = {}
-        self.lost_race: Kind | None = None
+        self._baselines: dict[Timing, Counter[Workload]] = {}
+        self.lost_race: str | None = None
 
     def can_delete(self, pod: JsonObject) -> bool:
         """Return whether a pod is another workload's, exists before the manifests do, and frees uncontested room."""
@@ -105,115 +97,101 @@ class SuggestionTrials:
         return exists and not is_own and pod["spec"]["nodeName"] not in self._contested_boards
 
     async def run(self, changes: Sequence[ProposedChange]) -> TrialResult | None:
-        """Return what the changes achieve, or None unless more pods of the workload then run, without harm."""
-        adds_node = any(change.new_node for change in changes)
-        frees_room = any(change.fixed_node or change.deleted_pod for change in changes)
-        orders = list_arrival_orders(self._cluster)
-        if not adds_node:
-            orders = [ArrivalOrder.DAEMONS_FIRST, *(order for order in orders if frees_room and order.is_by_size)]
-        arrivals = list(map(_Arrival, orders))
-        if (adds_node or frees_room) and has_pending_rivals(self._cluster, self._workload):
-            # No order by size puts the workload behind a rival of its own size, or behind both smaller and larger ones.
-            arrivals.append(_Arrival(ArrivalOrder.LARGE_PENDING_FIRST, last=self._workload))
-        other_paces = list_other_paces(self._cluster, self._manifests)
-        if any(change.edit for change in changes):
-            other_paces = list(dict.fromkeys([*other_paces, *list_retry_paces(self._cluster, [self._workload])]))
-        results: list[TrialResult] = []
-        for arrival, pace in product(arrivals, (DEFAULT_PACE, *other_paces)):
-            result = await self._try(changes, arrival, pace=pace)
-            if result is not None:
-                results.append(result)
-                continue
-            if adds_node and arrival.order is not ArrivalOrder.DAEMONS_FIRST and has_daemon_race(self._cluster):
-                self.lost_race = Kind.DAEMON_RACE
-            elif adds_node and results:
-                self.lost_race = self.lost_race or pace.race
-            elif adds_node:
-                self.lost_race = self.lost_race or await self._find_winnable_race(changes, arrival, other_paces)
+        """Return what the changes achieve at worst, or None unless more pods of the workload then run, without harm."""
+        try:
+            plan = build_plan(changes, self._pod, self._workload, self._manifests)
+        except InapplicableChangeError:
             return None
-        victims = dict.fromkeys(victim for result in results for victim in result.victims)
-        return max(results, key=lambda result: result.still_pending)._replace(victims=tuple(victims))
+        # The user expects a new node to help, and is therefore told about a race that rules it out.
+        adds_node = any(change.new_node for change in changes)
+        results: dict[Timing, TrialResult] = {}
+        lost = None
+        for timing in list_timings(self._cluster, plan, explained=self._workload):
+            if result := await self._try(changes, plan, timing):
+                results[timing] = result
+            else:
+                lost = lost or timing
+            if lost and (results or not adds_node or timing.arrival is not DEFAULT_TIMING.arrival):
+                break
+        if lost:
+            if results and adds_node:
+                self.lost_race = self.lost_race or describe_race(self._cluster, next(iter(results)), lost)
+            return None
+        victims = dict.fromkeys(victim for result in results.values() for victim in result.victims)
+        return max(results.values(), key=lambda result: result.still_pending)._replace(victims=tuple(victims))
 
-    async def _find_winnable_race(
-        self, changes: Sequence[ProposedChange], arrival: _Arrival, paces: Iterable[Pace]
-    ) -> Kind | None:
-        """Return the warning for the first of the paces at which the changes help, if there is one."""
-        for pace in paces:
-            if await self._try(changes, arrival, pace=pace):
-                return pace.race
-        return None
+    async def _try(self, changes: Sequence[ProposedChange], plan: Plan, timing: Timing) -> TrialResult | None:
+        cluster = self._cluster
+        # Without a change, there is no new room to which pods could arrive in any order.
+        baseline_timing = timing._replace(arrival=DEFAULT_TIMING.arrival, last=None)
+        if baseline_timing not in self._baselines:
+            self._baselines[baseline_timing] = await self._measure_baseline(baseline_timing)
+        async with cluster.trial():
+            try:
+                return await self._rehearse(changes, plan, timing, self._baselines[baseline_timing])
+            except ApiError, InapplicableChangeError, _HarmfulChangeError:
+                cluster.scheduler.hold_back(cluster.has_given_up_preempting)  # The end of a trial releases no pods.
+                return None
 
-    async def _try(self, changes: Sequence[ProposedChange], arrival: _Arrival, *, pace: Pace) -> TrialResult | None:
-        if pace not in self._baselines:
-            self._baselines[pace] = await self._measure_baseline(pace=pace)
-        async with self._cluster.trial():
-            return await self._rehearse(changes, arrival, pace=pace)
-
-    async def _measure_baseline(self, *, pace: Pace) -> Counter[Workload]:
+    async def _measure_baseline(self, timing: Timing) -> Counter[Workload]:
         """Return the number of running pods of each other workload to which the unchanged manifests give a node."""
         cluster = self._cluster
         if not self._manifests:
             return Counter()
         async with cluster.trial():
-            await predict(cluster, self._manifests, scripts=False, pace=pace)
-            placed = take_census(cluster).list_pods(Fate.PLACED)
+            await carry_out(cluster, [ApplyManifests(self._manifests)], timing)
+            placed = classify_pods(cluster).list_pods(Fate.PLACED)
             workloads = {find_workload(cluster.store, pod) for pod in placed} - {self._workload}
             return Counter({workload: self._count_running_pods(workload) for workload in workloads})
 
     def _count_running_pods(self, workload: Workload) -> int:
-        store = self._cluster.store
-        owner = get_owner(self._cluster, workload)
-        if workload.kind == "Pod":
-            owner = store.get(PODS, f"{workload.namespace}/{workload.name}")
-        pods = list_workload_pods(store, owner) if owner else ()
-        return sum(_runs(pod.get_object()) for pod in pods if not pod.deleting)
+        return sum(map(_runs, list_replicas(self._cluster, workload)))
 
-    def _takes_room_of_others(self, changes: Sequence[ProposedChange], *, pace: Pace) -> bool:
+    def _takes_room_of_others(self, changes: Sequence[ProposedChange], baseline: Counter[Workload]) -> bool:
         """Return whether a workload now runs fewer pods than with the manifests alone, and is not named for that."""
         cluster = self._cluster
         log = cluster.experiment.log
         victims = (log.deleted[uid] for uid in log.preemptors if uid in log.deleted)
         deleted = (change.deleted_pod for change in changes if change.deleted_pod)
         named = {find_workload(cluster.store, pod) for pod in (*victims, *deleted)}
-        baseline = self._baselines[pace]
         return any(self._count_running_pods(workload) < baseline[workload] for workload in baseline.keys() - named)
 
+    def _check_changes(self, changes: Sequence[ProposedChange]) -> None:
+        """Raise _HarmfulChangeError if the steps before the manifests have done harm."""
+        # A controller that could not create pods before the changes reports that again, through no fault of theirs.
+        created = [
+            item for item in PlacementReporter(self._cluster, {}).list_placements() if self._exists(item.pod.obj)
+        ]
+        is_harmful = self._has_done_harm(changes, created, allowed=Counter())
+        if is_harmful or self._has_won_race_on_board() or self._is_failing_job():
+            raise _HarmfulChangeError
+
     async def _rehearse(
-        self, changes: Sequence[ProposedChange], arrival: _Arrival, *, pace: Pace
+        self, changes: Sequence[ProposedChange], plan: Plan, timing: Timing, baseline: Counter[Workload]
     ) -> TrialResult | None:
         cluster = self._cluster
-        try:
-            async with postpone_retries(cluster, [self._workload], pace.retries):
-                manifests = await make_changes(
-                    cluster, changes, self._pod, self._workload, self._manifests, order=arrival.order, last=arrival.last
-                )
-        except ApiError, InapplicableChangeError:
-            cluster.scheduler.hold_back(cluster.has_given_up_preempting)  # The end of a trial does not release pods.
-            return None
-        # A controller that could not create pods before the changes reports that again, through no fault of theirs.
-        created = [item for item in PlacementReporter(cluster, {}).list_placements() if self._exists(item.pod.obj)]
-        if self._has_done_harm(changes, created, allowed=Counter()) or self._has_won_race_on_board():
-            return None
-        victims = PlacementReporter(cluster, {}).list_victims()
-        is_failing = self._is_failing_job()  # The prediction starts to count failures afresh.
-        if manifests:
-            prediction = await predict(cluster, manifests, scripts=False, pace=pace)
+        outcome = await carry_out(cluster, plan, timing, before_manifests=partial(self._check_changes, changes))
+        prediction = outcome.prediction
+        if self._manifests:
             has_new_problem = not _list_other_problems(prediction) <= self._problems
             if has_new_problem or self._has_done_harm(changes, prediction.placements, allowed=self._failing):
                 return None
-            if self._takes_room_of_others(changes, pace=pace) or self._has_won_race_on_board():
+            if self._takes_room_of_others(changes, baseline) or self._has_won_race_on_board():
                 return None
-            victims += PlacementReporter(cluster, {}).list_victims()
+        else:
+            self._check_changes(changes)
         # A deletion is useless if the pod comes back, or if scaling down removes another pod. A StatefulSet removes its
         # last pod, and a ReplicaSet prefers one that is not ready.
         if any(change.deleted_pod and self._exists(change.deleted_pod) for change in changes):
             return None
         still_pending = self._count_missing_pods(cluster)
         node = self._find_node(changes)
-        if node is None or still_pending >= self.missing or is_failing or self._is_failing_job():
+        if node is None or still_pending >= self.missing or self._is_failing_job():
             return None
-        names = dict.fromkeys(victim.pod for victim in victims if victim.pod != get_namespaced_name(self._pod))
-        return TrialResult(node, tuple(names), helped=self.missing - still_pending, still_pending=still_pending)
+        names = dict.fromkeys(victim.pod for victim in outcome.victims if victim.pod != get_namespaced_name(self._pod))
+        return TrialResult(
+            node, tuple(names), helped=self.missing - still_pending, still_pending=still_pending, plan=plan
+        )
 
     def _has_done_harm(
         self, changes: Sequence[ProposedChange], placements: Iterable[Placement], *, allowed: Counter[Workload]

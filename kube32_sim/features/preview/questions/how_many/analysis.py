@@ -12,21 +12,26 @@ from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.accounting.audit import Audit
-from kube32_sim.features.preview.accounting.census import take_census
+from kube32_sim.features.preview.accounting.pod_fates import classify_pods
 from kube32_sim.features.preview.accounting.services import iter_service_failures
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_driver_pod
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.cluster_copy.stand_ins import get_scale_target, list_autoscalers
 from kube32_sim.features.preview.output.warnings import format_warnings
+from kube32_sim.features.preview.questions.apply.application import ApplyOptions
 from kube32_sim.features.preview.questions.apply.containers import (
     find_container_problems,
     list_node_matches,
     runs_script,
 )
-from kube32_sim.features.preview.questions.apply.manifests import Applier, is_workload, list_hook_events
-from kube32_sim.features.preview.questions.apply.pace import DEFAULT_PACE, REPORT_RACE, Pace, list_report_paces
+from kube32_sim.features.preview.questions.apply.manifests import (
+    Applier,
+    count_requested_pods,
+    is_workload,
+    list_hook_events,
+)
 from kube32_sim.features.preview.questions.apply.placements import report_moved_victims, report_reasons
-from kube32_sim.features.preview.questions.apply.prediction import count_requested_pods, predict
+from kube32_sim.features.preview.questions.apply.prediction import predict
 from kube32_sim.features.preview.questions.how_many.capacity import (
     MAX_PODS,
     CapacityEstimate,
@@ -35,6 +40,10 @@ from kube32_sim.features.preview.questions.how_many.capacity import (
     Template,
 )
 from kube32_sim.features.preview.questions.how_many.failure_search import estimate_resilient_capacity
+from kube32_sim.features.preview.questions.plans.races import describe_race
+from kube32_sim.features.preview.questions.plans.steps import ApplyManifests
+from kube32_sim.features.preview.questions.plans.timing import DEFAULT_TIMING, MAX_BOARD_GROUPS, Timing, list_timings
+from kube32_sim.features.preview.questions.plans.trial import carry_out
 from kube32_sim.features.preview.questions.survive import FailureAnalysis, analyze_failures
 from kube32_sim.features.preview.results import CandidatePod, Placement, Prediction, PreviewError, Workload
 from kube32_sim.features.preview.source.decoding import POD, decode_existing
@@ -82,7 +91,7 @@ class CapacityAnalysis:
         self._workloads = list(filter(_is_counted, manifests))
         requested = _resolve_counts(self._workloads, counts)
         supporting = [item for item in manifests if not _is_counted(item)]
-        others = await predict(self._cluster, supporting, is_partial=True)
+        others = await predict(self._cluster, supporting, ApplyOptions(is_partial=True))
         if others.rejections:
             raise PreviewError("\n".join(others.rejections))
         for failure in others.failures:
@@ -95,7 +104,7 @@ class CapacityAnalysis:
             self._templates.append(Template(_get_template_name(manifest), await self._create_sample(manifest), count))
         self._has_other_limits |= any(self._cluster.state.objects.get(kind) for kind in DYNAMIC_ADMISSION_KINDS)
         self._has_other_limits |= bool(self._audit.new_pod_checks.small_cidrs)
-        self._has_other_limits |= bool(self._list_report_paces(requested))
+        self._has_other_limits |= len(self._list_timings(requested)) > 1
         return list(iter_service_failures(self._cluster, [template.pod.obj for template in self._templates]))
 
     def _warn_about_autoscalers(self, manifests: Sequence[Manifest]) -> None:
@@ -175,7 +184,7 @@ class CapacityAnalysis:
                 spec["podManagementPolicy"] = "Parallel"
         return [replace(manifest, obj=_rename(obj, name))]
 
-    async def _create(self, counts: Sequence[int], pace: Pace = DEFAULT_PACE) -> tuple[list[int], StopReason | None]:
+    async def _create(self, counts: Sequence[int], timing: Timing) -> tuple[list[int], StopReason | None]:
         """Create pods in the current trial. Return how many of each template run, and why the first other does not."""
         scaled = [self._scale(manifest, count) for manifest, count in zip(self._workloads, counts, strict=True)]
         # `_create_sample` has already run the container scripts for one pod. Run them for more pods of a StatefulSet or
@@ -185,7 +194,7 @@ class CapacityAnalysis:
             for manifest, template in zip(self._workloads, self._templates, strict=True)
         )
         everything = [manifest for manifests in scaled for manifest in manifests]
-        prediction = await predict(self._cluster, everything, scripts=False, pace=pace)
+        prediction = (await carry_out(self._cluster, [ApplyManifests(everything)], timing)).prediction
         if has_identities and not self._has_run_scripts:
             self._has_run_scripts = True
             pods = [item.final_pod for item in prediction.placements if item.would_run]
@@ -194,7 +203,7 @@ class CapacityAnalysis:
             self._warnings.extend(item for item in self._cluster.warnings if item.kind is Kind.NOT_CHECKED)
         # Check the new pods on all of their nodes. `_create_sample` placed only one pod, and the other nodes may lack
         # something that the pods need, such as a CSI driver.
-        self._audit.new_pod_checks.report(take_census(self._cluster), self._warnings)
+        self._audit.new_pod_checks.report(classify_pods(self._cluster), self._warnings)
         running = []
         reason = None
         for template, manifests, count in zip(self._templates, scaled, counts, strict=True):
@@ -210,20 +219,21 @@ class CapacityAnalysis:
         return running, reason
 
     async def _try(self, counts: Sequence[int]) -> tuple[list[int], StopReason | None]:
-        async with self._cluster.trial():
-            running, reason = await self._create(counts)
-        if reason is not None:
-            return running, reason
-        for pace in self._list_report_paces(counts):
+        for timing in self._list_timings(counts):
             async with self._cluster.trial():
-                running, reason = await self._create(counts, pace)
+                running, reason = await self._create(counts, timing)
             if reason is not None:
-                return running, StopReason(reason.template, REPORT_RACE, {}, {})
-        return running, None
+                if timing != DEFAULT_TIMING:
+                    reason = StopReason(reason.template, describe_race(self._cluster, DEFAULT_TIMING, timing), {}, {})
+                break
+        return running, reason
 
-    def _list_report_paces(self, counts: Sequence[int]) -> list[Pace]:
-        kinds = [manifest.kind for manifest, count in zip(self._workloads, counts, strict=True) for _ in range(count)]
-        return list_report_paces(self._cluster, kinds)
+    def _list_timings(self, counts: Sequence[int]) -> list[Timing]:
+        """Return the timings for creating pods. The search has already placed them in the order of their workloads."""
+        pairs = zip(self._workloads, counts, strict=True)
+        manifests = [manifest for manifest, count in pairs for _ in range(min(count, MAX_BOARD_GROUPS))]
+        timings = list_timings(self._cluster, [ApplyManifests(manifests)])
+        return [timing for timing in timings if not timing.in_turn and not timing.retries]
 
     def _create_planner(self) -> CapacityPlanner:
         return CapacityPlanner(self._state, self._templates, self._cluster.profile.scheduler, self._progress)
@@ -295,9 +305,9 @@ class CapacityAnalysis:
 
         async def simulate(rounds: int) -> FailureAnalysis:
             counts = [rounds * count for count in planner.per_round]
-            for pace in (DEFAULT_PACE, *self._list_report_paces(counts)):
+            for timing in self._list_timings(counts):
                 async with self._cluster.trial():
-                    await self._create(counts, pace)
+                    await self._create(counts, timing)
                     warnings[rounds] = self._cluster.experiment.warnings = Warnings()
                     analysis = await analyze_failures(self._cluster, domain_type, self._progress, spared=spared)
                 if not analysis.is_survivable:

@@ -29,4 +29,6 @@ finally:  # An interrupted run still reports what it has found.
     total = sum(verdicts.values(), Counter[str]())
     for name, counts in {**verdicts, **by_scheduler, "total": total}.items():
         print(f"{name}: {dict(sorted(counts.items()))}")
-raise SystemExit(bool(total["wrong yes"]))
+# The shares of wrong answers and of races that a release may have.
+LIMITS = {"wrong yes": 0.001, "wrong no": 0.001, "wrong count": 0.05, "race": 0.04}
+raise SystemExit(any(total[verdict] > share * total.total() for verdict, share in LIMITS.items()))

@@ -16,6 +16,7 @@ from typing import Literal, NamedTuple
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.cli import main
 from kube32_sim.testing import Kube32
+from tests.integration.features.preview.acting.fleets import build_nodes, generate_fleet, iter_purchases
 from tests.integration.features.preview.acting.scenarios import (
     CONTROL_PLANE,
     RUNS_AS,
@@ -30,9 +31,11 @@ from tests.integration.features.preview.acting.scenarios import (
     get_pod_spec,
     list_waiting_pods,
 )
+from tests.integration.features.preview.acting.witness import Witness
 
-# A no that names a race is right even if this cluster happens to win the race.
-Verdict = Literal["yes", "no", "race", "wrong yes", "wrong no"]
+# A no that names a race is right even if this cluster happens to win the race, but only if the race has a witness.
+# A purchase that holds is a wrong count if a smaller one does too.
+Verdict = Literal["yes", "no", "race", "wrong yes", "wrong no", "wrong count"]
 EVICTION_SECONDS = 480  # A failed node is noticed within a minute, and its pods tolerate that for five more.
 SLOW_TAINT_SECONDS = 100  # Kubernetes taints one node in this time, if most of a large zone has failed.
 
@@ -41,13 +44,14 @@ class Answer(NamedTuple):
     is_yes: bool
     status: JsonObject
     stderr: str
+    has_witness: bool
 
     def judge(self, *, holds: bool) -> Verdict:
         """Return the verdict, given whether a yes would have been true."""
         if self.is_yes:
             return "yes" if holds else "wrong yes"
         if " race " in self.stderr:
-            return "race"
+            return "race" if self.has_witness else "wrong no"
         return "wrong no" if holds else "no"
 
 
@@ -57,11 +61,13 @@ def ask(cluster: Kube32, manifests: Sequence[JsonObject], *options: str) -> Answ
         path = Path(directory, "app.json")
         path.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": manifests}))
         files = ["-f", str(path)] if manifests else []
-        exit_code = main.run(["preview", "--server", cluster.url, "-o", "json", *files, *options])
+        witness = Witness(counts_nodes="--survive" in options or "--drain" in options)
+        with witness.watch():
+            exit_code = main.run(["preview", "--server", cluster.url, "-o", "json", *files, *options])
     stdout.seek(0)
     output = stdout.read()
     assert output, stderr.getvalue()
-    return Answer(exit_code == 0, json.loads(output)["status"], stderr.getvalue())
+    return Answer(exit_code == 0, json.loads(output)["status"], stderr.getvalue(), witness.has_seen_race)
 
 
 def has_all_pods(cluster: Kube32, objects: Sequence[JsonObject]) -> bool:
@@ -122,16 +128,6 @@ def count_preemptions(cluster: Kube32) -> int:
     return sum(event["reason"] == "Preempted" for event in cluster.events())
 
 
-def copy_nodes(scenario: Scenario, counts: dict[str, int]) -> list[JsonObject]:
-    """Build new nodes, given their numbers by the name of the node that they are like."""
-    like = {node["metadata"]["name"]: node["metadata"] for node in scenario.nodes}
-    return [
-        build_node(f"{name}-new-{number}", like[name]["annotations"][RUNS_AS], like[name]["labels"][ZONE])
-        for name, count in counts.items()
-        for number in range(1, count + 1)
-    ]
-
-
 def move_pods(cluster: Kube32, scenario: Scenario, keys: Sequence[str]) -> None:
     """Delete pods, and create those without a controller again."""
     names = [key.rpartition("/")[2] for key in keys]
@@ -144,22 +140,19 @@ def move_pods(cluster: Kube32, scenario: Scenario, keys: Sequence[str]) -> None:
 
 
 class Purchase(NamedTuple):
-    """The nodes to add, and the pods to move afterwards."""
+    """The nodes to add, and the pods to move afterwards. With `is_last`, the file is applied before both."""
 
     nodes: Sequence[JsonObject] = ()
     moves: Sequence[str] = ()
+    is_last: bool = False
 
 
-def ask_what_to_buy(scenario: Scenario, *options: str) -> tuple[Answer, Purchase]:
-    """Return the answer and its purchase. After a no, return plenty of nodes, which must not help either."""
-    with scenario.start() as cluster:
-        answer = ask(cluster, scenario.manifests, "--nodes-needed", *options)
-        if not answer.is_yes:
-            counts = {node["metadata"]["name"]: 8 // len(scenario.nodes) for node in scenario.nodes}
-            return answer, Purchase(copy_nodes(scenario, counts), list_waiting_pods(cluster))
-    needed = answer.status["nodesNeeded"]
-    counts = {item["like"]: item["count"] for item in needed["nodes"]}
-    return answer, Purchase(copy_nodes(scenario, counts), needed.get("move", ()))
+def read_purchase(scenario: Scenario, plan: JsonObject) -> Purchase:
+    nodes = build_nodes(
+        scenario, [(item["like"], item["zone"]) for item in plan["nodes"] for _ in range(item["count"])]
+    )
+    actions = [step["action"] for step in plan["steps"]]
+    return Purchase(nodes, plan.get("move", ()), is_last=actions[:1] == ["applyManifests"])
 
 
 @contextmanager
@@ -169,16 +162,57 @@ def start_with_file(scenario: Scenario, purchase: Purchase | None) -> Iterator[K
         wanted = list(scenario.manifests)
         if purchase is not None:
             wanted += list_surviving_workloads(cluster, scenario)
+            if purchase.is_last:
+                apply(cluster, scenario.manifests)
             apply(cluster, purchase.nodes)
             move_pods(cluster, scenario, purchase.moves)
-        apply(cluster, scenario.manifests)
+        if purchase is None or not purchase.is_last:
+            apply(cluster, scenario.manifests)
         yield cluster if has_all_pods(cluster, wanted) else None
 
 
+def check_purchase(scenario: Scenario, options: Sequence[str], *, is_fleet: bool = False) -> Verdict:
+    """Ask which nodes to add, with the `options` of `--survive` if there are any, and try each plan of the answer.
+
+    After a no, plenty of nodes must not help either. For a fleet, neither may any other purchase of up to six nodes,
+    and after a yes, no smaller one may hold.
+    """
+    question = ["--survive", *options] if options else []
+    with scenario.start() as cluster:
+        answer = ask(cluster, scenario.manifests, "--nodes-needed", *question)
+        waiting = list_waiting_pods(cluster)
+    needed = answer.status["nodesNeeded"]
+
+    def holds(purchase: Purchase) -> bool:
+        if options:
+            return survives(scenario, answer, options, purchase)
+        with start_with_file(scenario, purchase) as cluster:
+            return cluster is not None
+
+    def holds_without_luck(purchase: Purchase) -> bool:
+        if not holds(purchase):
+            return False
+        with scenario.start() as cluster:
+            apply(cluster, purchase.nodes)
+            move_pods(cluster, scenario, purchase.moves)
+            return ask(cluster, scenario.manifests, *question or ["--nodes-needed"]).judge(holds=True) != "race"
+
+    if "afterManifests" in needed and not holds(read_purchase(scenario, needed["afterManifests"])):
+        return "wrong yes"
+    if answer.is_yes:
+        verdict = answer.judge(holds=holds(read_purchase(scenario, needed)))
+    else:
+        places = [(node["metadata"]["name"], node["metadata"]["labels"][ZONE]) for node in scenario.nodes]
+        verdict = answer.judge(holds=holds(Purchase(build_nodes(scenario, places * (8 // len(places))), waiting)))
+    if is_fleet and verdict in ("yes", "no"):
+        others = iter_purchases(scenario, options, fewer_than=needed["total"] if answer.is_yes else None)
+        if any(holds_without_luck(Purchase(nodes, waiting)) for nodes in others):
+            return "wrong count" if answer.is_yes else "wrong no"
+    return verdict
+
+
 def check_nodes_needed(scenario: Scenario) -> Verdict:
-    answer, purchase = ask_what_to_buy(scenario)
-    with start_with_file(scenario, purchase) as cluster:
-        return answer.judge(holds=cluster is not None)
+    return check_purchase(scenario, ())
 
 
 def keeps_pods_without(
@@ -247,8 +281,11 @@ def check_survive(options: Sequence[str], scenario: Scenario) -> Verdict:
 
 
 def check_nodes_to_survive(options: Sequence[str], scenario: Scenario) -> Verdict:
-    answer, purchase = ask_what_to_buy(scenario, "--survive", *options)
-    return answer.judge(holds=survives(scenario, answer, options, purchase))
+    return check_purchase(scenario, options)
+
+
+def check_fleet(options: Sequence[str], scenario: Scenario) -> Verdict:
+    return check_purchase(scenario, options, is_fleet=True)
 
 
 def check_drain(scenario: Scenario) -> Verdict:
@@ -373,12 +410,14 @@ class Question(NamedTuple):
         spare_nodes: The nodes that a scenario gets in addition, so that not every answer is no.
         has_file: If false, the scenario's file is applied before the question is asked.
         limit_chance: The share of workloads whose limit exceeds their request, which can make pods wait on boards.
+        is_fleet: The scenario is a mixed fleet, whose purchases can be enumerated.
     """
 
     check: Callable[[Scenario], Verdict | None]
     spare_nodes: int = 0
     has_file: bool = True
     limit_chance: float = 0.1
+    is_fleet: bool = False
 
 
 QUESTIONS = {
@@ -394,6 +433,9 @@ QUESTIONS = {
     "survive-workers": Question(partial(check_survive, ["zone", "--workers-only"]), spare_nodes=2),
     "nodes-to-survive": Question(partial(check_nodes_to_survive, ["node"])),
     "nodes-to-survive-workers": Question(partial(check_nodes_to_survive, ["zone", "--workers-only"]), spare_nodes=1),
+    "fleet": Question(partial(check_fleet, []), is_fleet=True),
+    "fleet-node": Question(partial(check_fleet, ["node", "--workers-only"]), is_fleet=True),
+    "fleet-zone": Question(partial(check_fleet, ["zone", "--workers-only"]), is_fleet=True),
     "drain": Question(check_drain, spare_nodes=2),
     "how-many": Question(check_how_many),
 }
@@ -403,9 +445,12 @@ def check_random_question(name: str, scheduler: str, seed: int) -> tuple[Verdict
     question = QUESTIONS[name]
     rng = random.Random(f"{name} {scheduler} {seed}")
     while True:
-        scenario = generate_scenario(
-            rng, scheduler, spare_nodes=question.spare_nodes, limit_chance=question.limit_chance
-        )
+        if question.is_fleet:
+            scenario = generate_fleet(rng, scheduler)
+        else:
+            scenario = generate_scenario(
+                rng, scheduler, spare_nodes=question.spare_nodes, limit_chance=question.limit_chance
+            )
         if not question.has_file:
             scenario = replace(scenario, existing=[*scenario.existing, *scenario.manifests], manifests=[])
         if verdict := question.check(scenario):

@@ -49,7 +49,7 @@ def test_pod_that_could_not_be_replaced_before_the_change_is_not_named(passing_p
 
 
 def test_workloads_beyond_the_limit_are_named(passing_preview, monkeypatch):
-    monkeypatch.setattr("kube32_sim.features.preview.questions.apply.bystanders.MAX_REPLACED_PODS", 0)
+    monkeypatch.setattr("kube32_sim.features.preview.questions.apply.running_workloads.MAX_REPLACED_PODS", 0)
     assert "Deployment/web: not checked, because replacements are tried" in passing_preview(EXISTING, [EXACT_QUOTA])
 
 

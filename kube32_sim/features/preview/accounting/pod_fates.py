@@ -31,7 +31,7 @@ class Entry(NamedTuple):
     fate: Fate
 
 
-class Census(NamedTuple):
+class PodFates(NamedTuple):
     """The pods by UID. Each pod is in at most one of the mappings, and is unchanged if it is in neither.
 
     Attributes:
@@ -46,7 +46,7 @@ class Census(NamedTuple):
         return [entry.pod for entry in self.affected.values() if entry.fate in fates]
 
 
-def take_census(cluster: ClusterCopy, displaced: Sequence[JsonObject] = (), nodes: Collection[str] = ()) -> Census:
+def classify_pods(cluster: ClusterCopy, displaced: Sequence[JsonObject] = (), nodes: Collection[str] = ()) -> PodFates:
     """Classify the pods of a settled copy.
 
     Args:
@@ -75,7 +75,7 @@ def take_census(cluster: ClusterCopy, displaced: Sequence[JsonObject] = (), node
             affected[uid] = Entry(pod, Fate.GONE)
     for pod, is_replaced in _match_replacements(cluster, departed, nodes):
         affected[pod["metadata"]["uid"]] = Entry(pod, Fate.MOVED if is_replaced else Fate.LOST)
-    return Census(affected, {uid: item for uid, item in left_out.items() if uid not in affected})
+    return PodFates(affected, {uid: item for uid, item in left_out.items() if uid not in affected})
 
 
 def _is_running(stored: StoredObject | None, nodes: Collection[str], *, may_be_unready: bool = False) -> bool:

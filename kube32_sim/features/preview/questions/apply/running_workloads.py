@@ -31,7 +31,7 @@ _CONFIGURATION_KINDS = ("ConfigMap", "Secret")
 _KINDS = ("LimitRange", "Namespace", "Node", "ResourceQuota", *_CONFIGURATION_KINDS, *_POLICY_KINDS)
 
 
-class BystanderCheck:
+class RunningWorkloadCheck:
     """The check of the workloads that the manifests affect without restarting them. Create it before the change."""
 
     def __init__(self, cluster: ClusterCopy, applier: Applier, manifests: Iterable[Manifest]) -> None:

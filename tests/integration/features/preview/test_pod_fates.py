@@ -9,8 +9,8 @@ from kube32_sim.apimachinery.meta import get_namespaced_name
 from kube32_sim.apis.core.pod.state import is_active
 from kube32_sim.cluster.preview import PreviewControlPlane
 from kube32_sim.features.preview.accounting import audit
-from kube32_sim.features.preview.accounting.census import Fate
 from kube32_sim.features.preview.accounting.omissions import Omission, find_omission
+from kube32_sim.features.preview.accounting.pod_fates import Fate
 from kube32_sim.features.preview.cluster_copy.change_log import find_workload
 from kube32_sim.features.preview.cluster_copy.opening import open_copy
 from kube32_sim.features.preview.cluster_copy.pod_roles import describe_startup_problem, is_tied_to_node
@@ -91,7 +91,7 @@ def generate_cluster(rng):
 async def ask(cluster, question, manifests):
     """Answer a question, and return the keys of the pods that the answer itself names or stands for."""
     if question == "apply":
-        prediction = await predict(cluster, manifests, scripts=False)
+        prediction = await predict(cluster, manifests)
         named = {item.pod.key for item in prediction.placements}
         named |= {victim.pod for item in prediction.placements for victim in item.victims}
         return named | {get_namespaced_name(pod) for outcome in prediction.outcomes for pod in outcome.deleted}
@@ -102,11 +102,11 @@ async def ask(cluster, question, manifests):
     return {key for failure in analysis.failures for key in failure.stranded}
 
 
-def check_classes(cluster, before, census, lost_nodes):
-    """Compare a census with the pods before the experiment and now, without the help of the change log."""
+def check_classes(cluster, before, fates, lost_nodes):
+    """Compare a fates with the pods before the experiment and now, without the help of the change log."""
     after = {stored.uid: stored for stored in cluster.store.list(PODS)}
-    assert census.affected.keys().isdisjoint(census.left_out)
-    classes = dict.fromkeys(census.left_out, "left out") | {uid: entry.fate for uid, entry in census.affected.items()}
+    assert fates.affected.keys().isdisjoint(fates.left_out)
+    classes = dict.fromkeys(fates.left_out, "left out") | {uid: entry.fate for uid, entry in fates.affected.items()}
     for uid in {*before, *after}:
         old = before.get(uid)
         new = after.get(uid)
@@ -147,20 +147,20 @@ async def test_every_pod_ends_in_one_reported_class(tmp_path, monkeypatch, quest
     failing_workloads = {}
     report = audit.Audit.report
 
-    def check_and_report(self, census, reported):
+    def check_and_report(self, fates, reported):
         lost_nodes = ["a"] if question == "drain" else cluster.scope.failed_nodes
-        check_classes(cluster, before, census, lost_nodes)
+        check_classes(cluster, before, fates, lost_nodes)
         must_be_named.update(
-            pod.key for pod, omission in census.left_out.values() if omission is Omission.TOLERATION_EXPIRES
+            pod.key for pod, omission in fates.left_out.values() if omission is Omission.TOLERATION_EXPIRES
         )
-        for pod, fate in census.affected.values():
+        for pod, fate in fates.affected.values():
             if is_tied_to_node(pod) and pod["spec"].get("nodeName") in lost_nodes:
                 continue
             if fate is Fate.NOT_PLACED and question != "apply":
                 failing_workloads[get_namespaced_name(pod)] = find_workload(cluster.store, pod)
             elif fate in (Fate.NOT_PLACED, Fate.LOST):
                 must_be_named.add(get_namespaced_name(pod))
-        report(self, census, reported)
+        report(self, fates, reported)
 
     monkeypatch.setattr(audit.Audit, "report", check_and_report)
     async with open_copy(state, "kubernetes", PreviewControlPlane, manifests) as cluster:

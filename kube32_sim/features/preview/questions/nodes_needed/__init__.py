@@ -1,0 +1,1 @@
+"""Answer `--nodes-needed`: which are the fewest nodes with which all pods run, and perhaps survive a failure?"""

@@ -1,0 +1,116 @@
+"""Judge what a plan with new nodes has achieved."""
+
+from collections import Counter
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import NamedTuple
+
+from kube32_controllers.common.util.unbinding import is_daemon_pod
+
+from kube32_sim.apimachinery.group_resources import PODS
+from kube32_sim.features.preview.cluster_copy.node_templates import NodeTemplate
+from kube32_sim.features.preview.cluster_copy.pod_roles import is_refused_by_kubelet
+from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
+from kube32_sim.features.preview.cluster_copy.waiting_pods import list_pending_pods, list_stuck_pods
+from kube32_sim.features.preview.questions.apply.placements import PlacementReporter
+from kube32_sim.features.preview.questions.plans.steps import AddNodes, Plan
+from kube32_sim.features.preview.questions.plans.trial import Outcome
+from kube32_sim.features.preview.results import Placement
+
+
+class Failures(NamedTuple):
+    """The failures that the pods must survive: those of each `node` or `zone`, apart from the `spared` nodes."""
+
+    domain_type: str
+    spared: Collection[str]
+
+
+class Shortfall(NamedTuple):
+    """What a plan leaves undone. A smaller value is better.
+
+    Attributes:
+        problems: The number of pods that do not run, and of other problems of the manifests.
+        stranded: The number of pods that failures strand. Failures are tried only if there is no problem.
+    """
+
+    problems: int = 0
+    stranded: int = 0
+
+
+ENOUGH = Shortfall()
+
+
+class NodeAddition(NamedTuple):
+    """`number` new nodes of a template, and the total number of DaemonSet pods on them."""
+
+    template: NodeTemplate
+    number: int
+    daemon_pods: int
+
+
+@dataclass(frozen=True, slots=True)
+class Assessment:
+    """The state of the copy at the end of a plan.
+
+    Attributes:
+        placements: Those of the pods that needed a node, by key. `others` are the ones that the manifests do not have.
+        unplaced: The keys of the pods that do not run, or that were lost on the way.
+        without_room: The number of those for which more nodes could make a difference.
+        failures: The problems of the manifests other than their pods that do not run.
+    """
+
+    plan: Plan
+    additions: Sequence[NodeAddition]
+    placements: Mapping[str, Placement]
+    others: Sequence[Placement]
+    unplaced: Sequence[str]
+    without_room: int
+    failures: Sequence[str]
+
+    @property
+    def total(self) -> int:
+        return sum(addition.number for addition in self.additions)
+
+    @property
+    def shortfall(self) -> Shortfall:
+        return Shortfall(len(self.unplaced) + len(self.failures))
+
+
+def assess(cluster: ClusterCopy, plan: Plan, outcome: Outcome) -> Assessment:
+    """Describe the copy in which a plan has just been carried out."""
+    store = cluster.store
+    prediction = outcome.prediction
+    reporter = PlacementReporter(cluster, {})
+    described = {item.pod.key for item in prediction.placements}
+    # The prediction lacks the pods that other workloads were already unable to create.
+    undescribed = (item for item in reporter.list_placements() if item.pod.key not in described)
+    denied = [item for item in undescribed if not item.node and not store.get(PODS, item.pod.key)]
+    # It also lacks their pods that wait, or that got a node before the manifests were applied.
+    waiting = (*list_pending_pods(cluster), *list_stuck_pods(cluster))
+    placed = filter(None, (store.get_by_uid(uid) for log in outcome.logs for uid in log.decisions))
+    replaced = {uid for log in outcome.logs for uid in log.replacements}
+    pods = {pod.key: pod for pod in (*waiting, *placed) if pod.key not in described and not pod.deleting}
+    created = filter(None, map(store.get_by_uid, outcome.logs[0].created))
+    pods |= {pod.key: pod for pod in created if pod.key not in described and not pod.deleting}
+    others = [reporter.describe_existing(pod) for pod in pods.values() if pod.uid not in replaced]
+    placements = {item.pod.key: item for item in (*prediction.placements, *denied, *others)}
+    failing = [key for key, item in placements.items() if not item.would_run]
+    lost = [*outcome.unreplaced, *(victim.pod for victim in outcome.victims if victim.phase != "Pending")]
+    unplaced = list(dict.fromkeys((*failing, *lost)))
+    without_room = sum(key in lost or _lacks_room(cluster, key) for key in unplaced)
+    failures = replace(prediction, placements=(), unstarted=0).list_problems()
+    return Assessment(plan, _list_additions(cluster, plan), placements, others, unplaced, without_room, failures)
+
+
+def _lacks_room(cluster: ClusterCopy, key: str) -> bool:
+    pod = cluster.store.get(PODS, key)
+    return key in cluster.scheduler.cache.waiting or (pod is not None and is_refused_by_kubelet(pod.get_object()))
+
+
+def _list_additions(cluster: ClusterCopy, plan: Plan) -> list[NodeAddition]:
+    nodes = {name: template for step in plan if isinstance(step, AddNodes) for name, template in step.nodes.items()}
+    daemon_pods: Counter[NodeTemplate] = Counter()
+    for name, template in nodes.items():
+        pods = cluster.store.list_by_field(PODS, "spec.nodeName", name)
+        daemon_pods[template] += sum(is_daemon_pod(pod.get_object()) for pod in pods)
+    return [NodeAddition(template, count, daemon_pods[template]) for template, count in Counter(nodes.values()).items()]
