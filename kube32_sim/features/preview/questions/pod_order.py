@@ -77,6 +77,8 @@ def _try_orders(cluster: ClusterCopy, in_turn: Sequence[Workload]) -> list[Count
         if key in placed or key in cache.waiting
     ]
     without_room = {pod.workload for pod in pods if pod.key not in placed}
+    if not without_room and _fit_in_any_order(cluster, pods):
+        return []
     if in_turn:
         positions = {workload: index for index, workload in enumerate(in_turn)}
         others = [sorted(pods, key=lambda pod: positions.get(pod.workload, len(positions)))]
@@ -93,6 +95,28 @@ def _try_orders(cluster: ClusterCopy, in_turn: Sequence[Workload]) -> list[Count
                     cache.forget(entry)
             results.append(_count_pods_without_room(cluster, order))
     return results
+
+
+def _fit_in_any_order(cluster: ClusterCopy, pods: Sequence[_Pod]) -> bool:
+    """Return whether each of the placed pods had more nodes to choose from than the others can take from it.
+
+    That is proof only if a pod affects no node but its own, and if no board can refuse what the scheduler gives it.
+    """
+    cache = cluster.scheduler.cache
+    nodes = cache.table.nodes
+    if any(map(cache.is_board, nodes)) or any(_reaches_beyond_its_node(pod.obj["spec"]) for pod in pods):
+        return False
+    with cache.transaction():
+        for entry in filter(None, (cache.get_assigned_pod(pod.key) for pod in pods)):
+            cache.forget(entry)
+        specs = {pod.workload: pod.spec for pod in pods}.values()
+        rejections = (cluster.scheduler.algorithm.run_filters(spec, nodes.values()) for spec in specs)
+        return all(len(nodes) - len(rejected) >= len(pods) for rejected in rejections)
+
+
+def _reaches_beyond_its_node(spec: JsonObject) -> bool:
+    has_claim = any("persistentVolumeClaim" in item or "ephemeral" in item for item in spec.get("volumes") or ())
+    return has_claim or any(map(spec.get, ("affinity", "topologySpreadConstraints", "resourceClaims")))
 
 
 def _drop_from_reports(cluster: ClusterCopy, pods: Mapping[str, JsonObject]) -> None:

@@ -4,7 +4,7 @@
 it is made in a copy of the cluster (`actions`, `trials`).
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass, replace
 from itertools import islice
@@ -147,6 +147,21 @@ def iter_headroom(scheduler: DryRunScheduler, pod: JsonObject, node: str) -> Ite
         )
 
 
+async def _count_working_steps(
+    steps: Sequence[ProposedChange], works: Callable[[ProposedChange], Awaitable[bool]]
+) -> int:
+    """Bisect for the number of leading steps that work. If the first does not, try no other."""
+    working = 0
+    first_failing = len(steps)
+    while working < first_failing:
+        index = (working + first_failing) // 2 if working else 0
+        if await works(steps[index]):
+            working = index + 1
+        else:
+            first_failing = index
+    return working
+
+
 class _ChangeSearch:
     """The search for changes that let `pod` run. `state` and `scheduler` hold the copy without that pod.
 
@@ -189,29 +204,32 @@ class _ChangeSearch:
                 found += await self._try(change)
                 if len(found) == enough:
                     break
-        for change in propose_pod_changes(scheduler, pod):
-            found += await self._try(change)
+        proposals = list(propose_pod_changes(scheduler, pod))
         # The scheduler alone finds only the request with which one more replica fits beside unchanged ones.
         for resource, steps in list_reduction_steps(scheduler, pod).items() if self._trials.missing > 1 else ():
-            reductions = [change for change in found if change.field.endswith(f".requests[{resource}]")]
-            if all(change.still_pending for change in reductions) and (best := await self._find_full_reduction(steps)):
-                found = [best, *(change for change in found if change not in reductions)]
+            reductions = [change for change in proposals if change.field.endswith(f".requests[{resource}]")]
+            best = await self._find_full_reduction(reductions) or await self._find_full_reduction(steps)
+            if best:
+                found.append(best)
+                proposals = [change for change in proposals if change not in reductions]
+        for change in proposals:
+            found += await self._try(change)
         return found
 
     async def _find_full_reduction(self, steps: Sequence[ProposedChange]) -> ProposedChange | None:
-        """Bisect for the last of the `steps` with which all replicas run. If the first fails, try no other."""
-        best = None
-        works = -1
-        fails = len(steps)
-        while fails - works > 1:
-            index = (works + fails) // 2 if best else 0
-            confirmed = await self._confirm(steps[index])
-            if confirmed and not confirmed[0].still_pending:
-                best = confirmed[0]
-                works = index
-            else:
-                fails = index
-        return best
+        """Return the last of the `steps` with which all replicas run.
+
+        Search under the default timing. Only if another one defeats the result, search below it under all timings.
+        """
+
+        async def helps_all(change: ProposedChange) -> bool:
+            result = await self._trials.run([change])
+            return result is not None and not result.still_pending
+
+        count = await _count_working_steps(steps, self._trials.may_help_all)
+        if count and not await helps_all(steps[count - 1]):
+            count = await _count_working_steps(steps[: count - 1], helps_all)
+        return (await self._confirm(steps[count - 1]))[0] if count else None
 
     async def find_pair(self) -> tuple[ProposedChange, ...]:
         """Return the least disruptive of the first `_MAX_ATTEMPTS` pairs of changes that works, or an empty tuple."""

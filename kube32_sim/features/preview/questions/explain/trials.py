@@ -86,7 +86,8 @@ class SuggestionTrials:
         self._problems = _list_other_problems(prediction).union(prediction.implied_failures)
         self._outages = set(explained.experiment.outages)
         self._contested_boards = list_contested_boards(cluster)
-        self._baselines: dict[Timing, Counter[Workload]] = {}
+        self._baselines = {DEFAULT_TIMING: self._count_other_workloads(explained)}
+        self._results: dict[tuple[tuple[str, ...], Timing], TrialResult | None] = {}
         self.lost_race: str | None = None
 
     def can_delete(self, pod: JsonObject) -> bool:
@@ -96,7 +97,12 @@ class SuggestionTrials:
         is_own = find_workload(store, pod) == self._workload
         return exists and not is_own and pod["spec"]["nodeName"] not in self._contested_boards
 
-    async def run(self, changes: Sequence[ProposedChange]) -> TrialResult | None:
+    async def may_help_all(self, change: ProposedChange) -> bool:
+        """Return whether a change lets all pods of the workload run under the default timing, which is a quick test."""
+        result = await self.run([change], timings=[DEFAULT_TIMING])
+        return result is not None and not result.still_pending
+
+    async def run(self, changes: Sequence[ProposedChange], timings: Sequence[Timing] = ()) -> TrialResult | None:
         """Return what the changes achieve at worst, or None unless more pods of the workload then run, without harm."""
         try:
             plan = build_plan(changes, self._pod, self._workload, self._manifests)
@@ -106,8 +112,11 @@ class SuggestionTrials:
         adds_node = any(change.new_node for change in changes)
         results: dict[Timing, TrialResult] = {}
         lost = None
-        for timing in list_timings(self._cluster, plan, explained=self._workload):
-            if result := await self._try(changes, plan, timing):
+        for timing in timings or list_timings(self._cluster, plan, explained=self._workload):
+            key = tuple(change.text for change in changes), timing
+            if key not in self._results:
+                self._results[key] = await self._try(changes, plan, timing)
+            if result := self._results[key]:
                 results[timing] = result
             else:
                 lost = lost or timing
@@ -134,15 +143,17 @@ class SuggestionTrials:
                 return None
 
     async def _measure_baseline(self, timing: Timing) -> Counter[Workload]:
-        """Return the number of running pods of each other workload to which the unchanged manifests give a node."""
-        cluster = self._cluster
         if not self._manifests:
             return Counter()
-        async with cluster.trial():
-            await carry_out(cluster, [ApplyManifests(self._manifests)], timing)
-            placed = classify_pods(cluster).list_pods(Fate.PLACED)
-            workloads = {find_workload(cluster.store, pod) for pod in placed} - {self._workload}
-            return Counter({workload: self._count_running_pods(workload) for workload in workloads})
+        async with self._cluster.trial():
+            await carry_out(self._cluster, [ApplyManifests(self._manifests)], timing)
+            return self._count_other_workloads(self._cluster)
+
+    def _count_other_workloads(self, cluster: ClusterCopy) -> Counter[Workload]:
+        """Return the number of running pods of each other workload to which the unchanged manifests gave a node."""
+        placed = classify_pods(cluster).list_pods(Fate.PLACED) if self._manifests else []
+        workloads = {find_workload(cluster.store, pod) for pod in placed} - {self._workload}
+        return Counter({workload: sum(map(_runs, list_replicas(cluster, workload))) for workload in workloads})
 
     def _count_running_pods(self, workload: Workload) -> int:
         return sum(map(_runs, list_replicas(self._cluster, workload)))

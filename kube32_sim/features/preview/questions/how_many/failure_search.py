@@ -9,7 +9,6 @@ largest number of pods instead of bisecting.
 
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from dataclasses import replace
 
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node
 from kube32_sim.features.preview.questions.how_many.capacity import CapacityPlanner
@@ -32,7 +31,8 @@ def estimate_resilient_capacity(
     """Return an analysis of how many new pods the cluster can hold and still survive any single failure.
 
     `domain_type` selects node or zone failures. Call `planner.fill` first. Its rounds of pods are then removed
-    until the pods of any failed domain can be rescheduled, so the planner is of no further use.
+    until the pods of any failed domain can be rescheduled, so the planner is of no further use. The failures are those
+    with one round more, if that is what limits the number.
     """
     domains = find_failure_domains(planner.state, domain_type, planner.scheduler.warnings, spared=spared)
     analyzer = NodeFailureAnalyzer(
@@ -44,15 +44,13 @@ def estimate_resilient_capacity(
         last_round = planner.rounds.pop()
         analyzer.remove_pods(last_round)
     analyzer.report_ignored_constraints()
+    rounds = None if strands_pods else len(planner.rounds)
+    if last_round is not None and not strands_pods:
+        # Put back the round that did not survive, so that the reported worst case shows why no further round fits.
+        analyzer.restore_pods(last_round)
     failures = analyzer.simulate_failures()
-    analysis = FailureAnalysis(domain_type, failures, find_worst_failure(failures))
-    if strands_pods:
-        return analysis
-    if last_round is None:
-        return replace(analysis, rounds=len(planner.rounds), unbounded=not planner.bounded)
-    # Put back the round that did not survive, so that the reported worst case shows why no further round fits.
-    analyzer.restore_pods(last_round)
-    return replace(analysis, rounds=len(planner.rounds), worst=find_worst_failure(analyzer.simulate_failures()))
+    is_unbounded = not (strands_pods or last_round or planner.bounded)
+    return FailureAnalysis(domain_type, failures, find_worst_failure(failures), rounds, is_unbounded)
 
 
 class NodeFailureAnalyzer:
