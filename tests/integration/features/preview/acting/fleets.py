@@ -25,7 +25,7 @@ from tests.integration.features.preview.acting.scenarios import (
 MAX_ADDED = 6
 MODEL = "example.com/model"
 BOARDS = ("esp32", "esp32-s3", "esp32-c3", "esp32-c6", "cardputer")
-MACHINES = tuple(json.dumps({"cpu": "4", "memory": f"{size}Mi", "pods": "110"}) for size in (110, 200, 260, 400))
+MACHINES = tuple(json.dumps({"cpu": "4", "memory": f"{size}Gi", "pods": "110"}) for size in (110, 200, 260, 400))
 RUNTIME = 20 * 1024  # A strict board charges this much more for each pod.
 
 
@@ -43,7 +43,7 @@ def generate_fleet(rng: random.Random, scheduler: str) -> Scenario:
         nodes.append(node)
     if rng.random() < 0.3:
         nodes[0]["metadata"]["labels"][CONTROL_PLANE] = ""
-    unit = "Ki" if has_boards else "Mi"
+    unit = "Ki" if has_boards else "Gi"
     image = WASM_IMAGE if options.get("strict") else "app:1"
 
     def generate_workload(name: str) -> JsonObject:
