@@ -55,6 +55,7 @@ def test_explain_accounts_for_earlier_pods_in_manifests(name: str, preview) -> N
     assert status["fits"] is False
     assert status["node"] is None
     assert status["changes"][0] == {
+        "steps": [{"action": "change", "kind": "request", "object": "pod/default/web-3"}, {"action": "applyManifests"}],
         "kind": "request",
         "object": "pod/default/web-3",
         "field": "spec.containers[0].resources.requests[memory]",
