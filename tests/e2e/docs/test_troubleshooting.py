@@ -1,10 +1,12 @@
 """Reproduce the messages that docs/troubleshooting.md quotes. test_walkthroughs.py runs the page's commands."""
 
+import shlex
 import socket
 from pathlib import Path
 
 import pytest
 
+from kube32_sim import Cluster
 from tests.support.documents import Page, blocks, find_missing_lines, run, user_environment
 
 pytestmark = pytest.mark.slow
@@ -111,6 +113,8 @@ def test_quoted_messages_are_real(tmp_path: Path) -> None:
     output += run(f"{failing_pytest} -p kube32_sim.testing.plugin test_mistakes.py", environment)
     with socket.create_server(("127.0.0.1", 0)) as listener:
         output += run(f"! python3 run.py serve --port {listener.getsockname()[1]}", environment)
+    with Cluster(nodes=0) as first:
+        output += run(f"! python3 run.py serve --port 0 --kubeconfig {shlex.quote(str(first.kubeconfig))}", environment)
 
     quotes = "".join(blocks(Page("docs/troubleshooting.md").text, "text"))
     assert find_missing_lines(quotes, output) == [], output
