@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import inspect
+from annotationlib import Format
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
@@ -169,7 +170,13 @@ def _list_named_fixtures(request: pytest.FixtureRequest) -> set[str]:
     item = request.node
     names = set(request.fixturenames) - set(item.fixturenames)  # These come from `getfixturevalue`.
     names.update(*(marker.args for marker in item.iter_markers("usefixtures")))
-    return names.union(inspect.signature(item.function).parameters) if isinstance(item, pytest.Function) else names
+    return names.union(list_parameters(item)) if isinstance(item, pytest.Function) else names
+
+
+def list_parameters(test: pytest.Function) -> list[str]:
+    """Return the names of a test's parameters."""
+    # Evaluating the annotations would fail for a name that only type checkers import.
+    return list(inspect.signature(test.function, annotation_format=Format.STRING).parameters)
 
 
 def describe_unskipped_timers(clusters: Iterable[FixtureCluster]) -> str | None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import inspect
 import sys
 import warnings
 from collections.abc import Generator, Iterator, Mapping
@@ -14,7 +13,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.testing import ApiWarning
-from kube32_sim.testing.clusters import CLUSTERS, FixtureCluster, describe_unskipped_timers
+from kube32_sim.testing.clusters import CLUSTERS, FixtureCluster, describe_unskipped_timers, list_parameters
 from kube32_sim.testing.isolation.plugin import ensure_isolation
 from kube32_sim.testing.options import (
     FIXTURE,
@@ -110,7 +109,7 @@ def _iter_used_clusters(item: pytest.Item, fixture_values: Mapping[str, object])
         )
         # A test on a copy depends on the template's fixture, but the template's state says nothing about its failure.
         if isinstance(item, pytest.Function) and entry.handle is fixture_values.get(TEMPLATE_FIXTURE):
-            is_used = not {entry.fixture, TEMPLATE_FIXTURE}.isdisjoint(inspect.signature(item.function).parameters)
+            is_used = not {entry.fixture, TEMPLATE_FIXTURE}.isdisjoint(list_parameters(item))
         if is_used and not entry.running.is_closed:
             yield entry
 

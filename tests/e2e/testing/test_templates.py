@@ -133,3 +133,27 @@ def test_copy_waits_for_the_watches_of_local_programs(suite: Suite) -> None:
     result = suite.run("-o", "kube32_tls_self_signed=true", "-o", "kube32_authorization_mode=AlwaysAllow")
     result.assert_outcomes(passed=2, errors=1)
     result.stdout.fnmatch_lines(["*pod/operator in default had an open watch in kube32_template, but opened none*"])
+
+
+LAZY_ANNOTATIONS = """
+import typing, urllib.error, urllib.request, pytest
+
+if typing.TYPE_CHECKING:
+    from kube32_sim.testing import Kube32
+
+@pytest.fixture(scope="session")
+def kube32_template(kube32_session: Kube32) -> Kube32:
+    return kube32_session
+
+def test_copy(kube32: Kube32): ...
+
+def test_client_of_the_template(kube32: Kube32, kube32_template: Kube32):
+    with pytest.raises(urllib.error.HTTPError, match="403"):
+        urllib.request.urlopen(f"{kube32_template.url}/api/v1/secrets")
+"""
+
+
+def test_annotations_of_a_test_may_name_what_only_type_checkers_import(suite: Suite) -> None:
+    suite.write(test_it=LAZY_ANNOTATIONS)
+    result = suite.run()
+    result.assert_outcomes(passed=2, warnings=1)
