@@ -160,7 +160,11 @@ def switch_python() -> None:
 
 
 def read_python_version() -> str:
-    return Path(CLONE, ".python-version").read_text(encoding="ascii").strip()
+    """Return the first version in .python-version, without the patch number that `pyenv local` may have written."""
+    version = re.search(r"3\.\d+", Path(CLONE, ".python-version").read_text(encoding="utf-8"))
+    if version is None:
+        sys.exit("run.py: .python-version names no version; run `git restore .python-version` in the clone")
+    return version[0]
 
 
 def get_wanted_version() -> str:
@@ -181,7 +185,8 @@ def find_python(version: str) -> str | None:
     """Return the path of an installed Python of a version such as "3.14"."""
     for candidate in filter(None, iter_python_candidates(version)):
         # A version manager's shim fails unless its version is selected, so only an answer proves that one is there.
-        found, _, executable = read_output([candidate, "-I", "-c", _PRINT_VERSION]).partition(" ")
+        # Without UTF-8 mode, Windows would print the path in an encoding that `read_output` cannot decode.
+        found, _, executable = read_output([candidate, "-I", "-X", "utf8", "-c", _PRINT_VERSION]).partition(" ")
         if found == version:
             return executable
     return None
@@ -279,7 +284,13 @@ def fill_venv(installer: Installer, group: str) -> None:
         log(f"using Python {sys.version.split()[0]}; to get every feature, {describe_python_remedy()}")
     if not can_use_cel_wheels():
         log("this Python cannot use the CEL library, so CEL rules are refused; see docs/install.md")
-    installer.install_locked(entry for _, entry in select_entries(group))
+    try:
+        installer.install_locked(entry for _, entry in select_entries(group))
+    except SystemExit as error:
+        if is_wanted_python():
+            raise
+        # The advice above is lost in the output of a failed build.
+        sys.exit(f"{error}\nrun.py: a package may have no wheel for this Python; {describe_python_remedy()}")
     installer.install_editable(CLONE)
 
 

@@ -147,6 +147,18 @@ def test_installation_with_a_newer_python_names_the_wanted_one(
     assert "to get every feature, install Python 3.2, for example with `uv python install" in capsys.readouterr().err
 
 
+@pytest.mark.parametrize(("version", "is_named"), [("3.2", True), (f"3.{sys.version_info.minor}", False)])
+def test_failed_installation_names_the_wanted_python_only_if_it_was_not_used(
+    version: str, is_named: bool, clone: Path, installed: list[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.delenv(run.PYTHON_OVERRIDE)
+    monkeypatch.setattr(Installer, "install_locked", lambda self, entries: sys.exit("installation failed"))
+    (clone / ".python-version").write_text(version)
+    with pytest.raises(SystemExit, match="installation failed") as raised:
+        run.ensure_dependencies("runtime")
+    assert ("install Python" in str(raised.value)) == is_named
+
+
 @pytest.mark.parametrize("group", ["runtime", "dev"])
 def test_test_command_says_why_it_rebuilds_the_venv_of_another_python(
     group: str, clone: Path, installed: list[str], capsys: pytest.CaptureFixture[str]

@@ -70,6 +70,18 @@ def test_real_python_is_recognized(tmp_path: Path) -> None:
     assert run.find_python(version) == sys.executable
 
 
+@pytest.mark.parametrize("content", [b"3.99\r\n", b"\xef\xbb\xbf3.99\r\n", b"3.99.1\n", b"3.99\n3.100\n"])
+def test_version_file_may_be_rewritten_by_an_editor_or_a_version_manager(content: bytes, tmp_path: Path) -> None:
+    (tmp_path / ".python-version").write_bytes(content)
+    python = write_python(tmp_path / "first/python3.99")
+    assert switch() == [python, "run.py", "serve"]
+
+
+def test_version_file_without_a_version_is_an_error(tmp_path: Path) -> None:
+    (tmp_path / ".python-version").write_text("system\n")
+    assert switch() == "run.py: .python-version names no version; run `git restore .python-version` in the clone"
+
+
 def test_older_python_says_what_to_install() -> None:
     message = switch()
     assert "Python 3.99 or newer is required" in message
