@@ -141,5 +141,4 @@ def _list_with_psutil(supervisors: Collection[int]) -> list[Listener]:
 
 
 def _list_addresses(process: psutil.Process) -> list[tuple[str, int]]:
-    list_sockets = getattr(process, "net_connections", None) or process.connections  # psutil 6 renamed it.
-    return [each.laddr for each in list_sockets("tcp") if each.status == psutil.CONN_LISTEN]
+    return [each.laddr for each in process.net_connections("tcp") if each.status == psutil.CONN_LISTEN]
