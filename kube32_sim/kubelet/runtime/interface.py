@@ -176,9 +176,14 @@ def get_hook(container: JsonObject, kind: HookKind) -> JsonObject:
     return (container.get("lifecycle") or {}).get(kind) or {}
 
 
+def get_network_action(handler: JsonObject) -> JsonObject:
+    """Return the HTTP, TCP or gRPC action of a probe or hook. It is empty for any other."""
+    return handler.get("httpGet") or handler.get("tcpSocket") or handler.get("grpc") or {}
+
+
 def find_handler_port(container: JsonObject, handler: JsonObject) -> int | None:
-    """Return the port of an HTTP or TCP probe or hook, or None if it names one that the container does not declare."""
-    port = (handler.get("httpGet") or handler.get("tcpSocket") or {}).get("port")
+    """Return a probe's or hook's port, 0 if it has none, or None if the container does not declare its name."""
+    port = get_network_action(handler).get("port", 0)
     if isinstance(port, int):
         return port
     return next((entry["containerPort"] for entry in container.get("ports") or () if entry.get("name") == port), None)

@@ -30,7 +30,9 @@ from kube32_sim.kubelet.runtime.interface import (
     ProbeResult,
     RuntimeFeatures,
     SetupFault,
+    find_handler_port,
     find_volume,
+    get_network_action,
     is_wasm_container,
     iter_containers,
 )
@@ -290,10 +292,10 @@ class PodRuntime:
         """Return the result of a probe that is not sent, or None if it must be assumed."""
         spec = self.get_container_spec(record.attempt.name)
         probe = spec[f"{kind}Probe"]
-        port = ports.find_probe_port(spec, probe)
-        if isinstance(port, str):
-            return ProbeResult(success=False, output=f'strconv.Atoi: parsing "{port}": invalid syntax', errored=True)
-        if ports.get_probe_action(probe).get("host") not in (None, "", self.pod_ip) or self._has_local_program():
+        action = get_network_action(probe)
+        if (port := find_handler_port(spec, probe)) is None:
+            return ProbeResult(False, f'strconv.Atoi: parsing "{action["port"]}": invalid syntax', errored=True)
+        if action.get("host") not in (None, "", self.pod_ip) or self._has_local_program():
             return None
         return ports.decide_probe_result(probe, self.pod_ip, port, self.answer_port(port, record))
 

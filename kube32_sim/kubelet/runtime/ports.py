@@ -62,18 +62,8 @@ def _declares_only_other_ports(pod: JsonObject, port: int) -> bool:
     specs = [spec for spec, kind in iter_containers(pod) if kind != "init"]
     declared = [entry for spec in specs for entry in spec.get("ports") or ()]
     is_declared = any(entry["containerPort"] == port and entry.get("protocol", "TCP") == "TCP" for entry in declared)
-    probed = [find_probe_port(spec, spec.get(f"{kind}Probe") or {}) for spec in specs for kind in get_args(ProbeKind)]
+    probed = [find_handler_port(spec, spec.get(f"{kind}Probe") or {}) for spec in specs for kind in get_args(ProbeKind)]
     return bool(declared) and not is_declared and port not in probed
-
-
-def get_probe_action(probe: JsonObject) -> JsonObject:
-    return probe.get("httpGet") or probe.get("tcpSocket") or probe.get("grpc") or {}
-
-
-def find_probe_port(spec: JsonObject, probe: JsonObject) -> int | str:
-    """Return the number of a probe's port, or its name if the container does not declare it. An exec probe has 0."""
-    port: int | str = get_probe_action(probe).get("port", 0)
-    return port if isinstance(port, int) else find_handler_port(spec, probe) or port
 
 
 def decide_probe_result(probe: JsonObject, host: str, port: int, answer: PortAnswer) -> ProbeResult | None:

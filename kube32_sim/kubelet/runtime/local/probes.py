@@ -13,7 +13,14 @@ from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.dialers import Dialer, open_session
 from kube32_sim.apimachinery.util.hosts import is_loopback
-from kube32_sim.kubelet.runtime.interface import HookKind, ProbeKind, ProbeResult, find_handler_port, get_hook
+from kube32_sim.kubelet.runtime.interface import (
+    HookKind,
+    ProbeKind,
+    ProbeResult,
+    find_handler_port,
+    get_hook,
+    get_network_action,
+)
 from kube32_sim.version import KUBERNETES_RELEASE
 
 # While a new program refuses connections, a probe or hook tries again at this interval.
@@ -202,5 +209,5 @@ def list_requests_to_node(pod: JsonObject, spec: JsonObject) -> list[str]:
     return [
         subject
         for subject, handler in handlers.items()
-        if (host := (handler.get("httpGet") or handler.get("tcpSocket") or {}).get("host")) and is_loopback(host)
+        if (host := get_network_action(handler).get("host")) and is_loopback(host)
     ]

@@ -2,7 +2,7 @@
 
 import posixpath
 from collections.abc import Mapping
-from functools import cache
+from functools import lru_cache
 from itertools import chain
 
 from kube32_sim.apimachinery.meta import get_nested
@@ -20,7 +20,6 @@ from kube32_sim.kubelet.runtime.stock_images import (
     DEFAULT_PATH,
     NOBODY,
     SHELL_NAMES,
-    STOCK_IMAGES,
     StockImage,
     find_stock_image,
 )
@@ -66,7 +65,7 @@ def create_shell_state(
         if mount.volume.is_stale:
             lazy_volumes[mount.volume] = LazyVolume(entry["name"])
         mounts.append(mount)
-    image = Image() if stock is None else _describe_image(stock, spec["image"])
+    image = _describe_image(spec.get("image", ""))
     user = _find_user(pod, spec, record, stock, image)
     variables = _list_runtime_variables(pod, spec, stock, image, user) | environment.variables
     has_stand_in = record.behavior is not None and record.behavior.script is not None
@@ -94,15 +93,11 @@ def create_shell_state(
     return ShellState(container, environment.variables, root, kubelet_files, lazy_volumes)
 
 
-def _describe_image(stock: StockImage, reference: str) -> Image:
-    return _describe_any_tag(stock.name)._replace(
-        has_old_bash=stock.has_old_bash(reference), has_strict_nslookup=stock.has_strict_nslookup(reference)
-    )
-
-
-@cache
-def _describe_any_tag(name: str) -> Image:
-    stock = next(image for image in STOCK_IMAGES if image.name == name)
+@lru_cache
+def _describe_image(reference: str) -> Image:
+    stock = find_stock_image(reference)
+    if stock is None:
+        return Image()
     shells = {posixpath.basename(path) for path in stock.shells}
     utilities = (name for name in list_simulated_programs() if name not in SHELL_NAMES)
     return Image(
@@ -110,6 +105,8 @@ def _describe_any_tag(name: str) -> Image:
         toolset=stock.toolset,
         programs=frozenset((*stock.shells, *chain.from_iterable(map(stock.list_utility_paths, utilities)))),
         absent_programs=frozenset(SHELL_NAMES) - shells,
+        has_old_bash=stock.has_old_bash(reference),
+        has_strict_nslookup=stock.has_strict_nslookup(reference),
         user_names=stock.user_names,
         group_names=stock.group_names,
     )
