@@ -70,7 +70,8 @@ class Clock(ABC):
     Once a task or timer has crashed, `settle`, `advance` and `step` raise `BackgroundTaskError`.
 
     Attributes:
-        advance_end: The Unix time at which the latest advance of a virtual clock ends or has ended.
+        advance_end: The Unix time at which the latest advance ends or has ended. For a wait, it is an estimate.
+        advance_watchers: They are called once if the clock stops short of `advance_end`.
         is_lockstep: Timers and requests wait for the running work, which therefore seems to take no time.
         is_observed: If set, returns whether someone would notice if the clock skipped a periodic timer.
     """
@@ -82,6 +83,7 @@ class Clock(ABC):
 
     def __init__(self) -> None:
         self.task_counter = ActiveTaskCounter()
+        self.advance_watchers: dict[Callback, None] = {}
         self.crashes = CrashMonitor()
         self.deferred_writes = DeferredWrites()
         self.is_observed: Callable[[PeriodicTimer], bool] | None = None
@@ -91,6 +93,12 @@ class Clock(ABC):
 
     async def stop(self) -> None:  # noqa: B027
         """Stop a ticking clock."""
+
+    def end_advance_early(self) -> None:
+        """Wake the work that sleeps until `advance_end`, because the clock is no longer being moved there."""
+        self.advance_end = 0.0
+        while self.advance_watchers:
+            self.advance_watchers.popitem()[0]()
 
     @abstractmethod
     def now(self) -> float:

@@ -223,6 +223,7 @@ class ConditionWaiter:
                 stack.enter_context(programs.leases.limit_renewals(warn))
                 pacer = WaitPacer(programs, seconds, warn, skip_idle=skip_idle)
             stack.callback(pacer.close)
+            stack.callback(engine.clock.end_advance_early)
             stack.enter_context(deferred.allow() if may_defer else deferred.forbid())
             if self._keyword in ("delete", "rollout") and not self._original_uids:
                 self._original_uids = {obj["metadata"]["uid"] for obj in await self._read(self._labels)}
@@ -231,6 +232,9 @@ class ConditionWaiter:
                 stack.callback(engine.store.subscribe(self._note_change, [self._target.resource_type.group_resource]))
             has_time_left = True
             while True:
+                # A script's loop skips its rounds in a long advance. Nobody knows when a wait will end, so expect it
+                # to skip as much time again as it has so far.
+                engine.clock.advance_end = engine.clock.now() + pacer.elapsed - pacer.real_elapsed * engine.clock.speed
                 is_overdue = not has_time_left or (timeout is None and pacer.held_seconds >= LOCAL_TIMEOUT)
                 if not is_overdue and not self._may_fail_early(may_others_act) and await self._find_unmet_object():
                     has_time_left = await pacer.step()

@@ -42,22 +42,19 @@ class Poller:
         is_repeated = self._state == self._capture_state()
         self._repeated_rounds += is_repeated
         self._instant_rounds = 0 if period else self._instant_rounds + 1
+        network = kernel.container.network
+        assert network is not None
         has_printed = kernel.console_writes != self._console_writes
-        until = self._find_end_of_silence(period) if has_printed else inf
-        if is_repeated and until is not None and self._is_alone():
-            await self._skip_rounds(period, until)
+        is_long_advance = network.advance_end - process.meter.now > _PRINTED_ROUNDS * (period or 1)
+        may_fall_silent = is_long_advance and self._repeated_rounds >= _PRINTED_ROUNDS
+        if is_repeated and (may_fall_silent or not has_printed) and self._is_alone():
+            if has_printed:
+                network.watch_advance()
+            await self._skip_rounds(period, network.advance_end - period if has_printed else inf)
         elif self._instant_rounds > _INSTANT_ROUNDS:
             await process.sleep(1)
         self._state = self._capture_state()
         self._begin_round()
-
-    def _find_end_of_silence(self, period: float) -> float | None:
-        """Return the Unix time until which a loop that prints may skip rounds, or None if it must run the next one."""
-        process = self._shell.process
-        network = process.kernel.container.network
-        assert network is not None
-        is_long_advance = network.advance_end - process.meter.now > _PRINTED_ROUNDS * (period or 1)
-        return network.advance_end - period if is_long_advance and self._repeated_rounds >= _PRINTED_ROUNDS else None
 
     def _begin_round(self) -> None:
         process = self._shell.process

@@ -52,6 +52,9 @@ class Network(Protocol):
     def advance_end(self) -> float:
         """The Unix time to which the clock is being advanced. It is not in the future if no advance is in progress."""
 
+    def watch_advance(self) -> None:
+        """Count it as a change if the clock stops short of `advance_end`."""
+
     def find(self, host: str, port: int | None, path: str | None) -> Destination | None:
         """Resolve a host, connect to a TCP port if there is one, and request a path if there is one.
 

@@ -2,10 +2,11 @@
 
 import pytest
 
+from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.client import CONFIG_MAPS, NAMESPACES, NODES, SECRETS, SERVICES, Resource
 from kube32_sim.features.why.diagnosis import PodDiagnoser
-from tests.support.objects import service
+from tests.support.objects import manifest, service
 from tests.support.pod_cluster import PodCluster, container, running_pod_cluster
 from tests.support.scripts import EMPTY_DIR, SHARED, Execution, execute, list_notices, script
 
@@ -372,6 +373,24 @@ async def test_loop_that_prints_skips_no_round_outside_an_advance(pods):
     while await clock.step(until):
         pass
     assert await pods.read_log() == "fine\n" * 701
+
+
+@pytest.mark.parametrize("clock", ["virtual", "ticking"])
+def test_only_a_long_wait_skips_the_rounds_of_a_loop_that_prints(clock):
+    with Cluster(profile="kubernetes", clock=clock) as cluster:
+
+        def count_rounds_in_wait(seconds: int) -> int:
+            before = cluster.logs("loop").count("waiting")
+            spec = {"containers": [script(f"sleep {seconds}")], "restartPolicy": "Never"}
+            cluster.create(manifest("Pod", f"sleep-{seconds}", spec=spec))
+            cluster.wait_for(f"pod/sleep-{seconds}", "jsonpath={.status.phase}=Succeeded", timeout="100h")
+            return cluster.logs("loop").count("waiting") - before
+
+        loop = script("until nc -z db.default.svc 80 2>/dev/null; do echo waiting; sleep 1; done")
+        cluster.create(manifest("Pod", "loop", spec={"containers": [loop]}))
+        cluster.advance("1s")
+        assert count_rounds_in_wait(10_000) < 400
+        assert count_rounds_in_wait(200) >= 200
 
 
 @pytest.mark.parametrize("body", [":", "i=$((i + 1))"])

@@ -215,8 +215,12 @@ class ContainerNetwork:
     def advance_end(self) -> float:
         return self._owner.clock.advance_end
 
+    def watch_advance(self) -> None:
+        self._owner.clock.advance_watchers[self.note_change] = None
+
     def close(self) -> None:
         self._cluster.remove_reader(self)
+        self._owner.clock.advance_watchers.pop(self.note_change, None)
 
     def note_change(self) -> None:
         self.version += 1
