@@ -1,6 +1,5 @@
 """Generate a small fleet of mixed types in several zones, and enumerate what could be bought for it."""
 
-import json
 import random
 from collections.abc import Iterator, Sequence
 from functools import cache
@@ -25,7 +24,7 @@ from tests.integration.features.preview.acting.scenarios import (
 MAX_ADDED = 6
 MODEL = "example.com/model"
 BOARDS = ("esp32", "esp32-s3", "esp32-c3", "esp32-c6", "cardputer")
-MACHINES = tuple(json.dumps({"cpu": "4", "memory": f"{size}Gi", "pods": "110"}) for size in (110, 200, 260, 400))
+MACHINES = ("110Gi", "200Gi", "260Gi", "400Gi")  # They differ only in their memory.
 RUNTIME = 20 * 1024  # A strict board charges this much more for each pod.
 
 
@@ -38,7 +37,8 @@ def generate_fleet(rng: random.Random, scheduler: str) -> Scenario:
     nodes = []
     for number in range(rng.randint(max(len(types), len(zones)), 5)):
         model = number if number < len(types) else rng.randrange(len(types))
-        node = build_node(f"n{number}", types[model], zones[number % len(zones)])
+        build = build_node if has_boards else _build_machine
+        node = build(f"n{number}", types[model], zones[number % len(zones)])
         node["metadata"]["labels"][MODEL] = str(model)
         nodes.append(node)
     if rng.random() < 0.3:
@@ -63,14 +63,25 @@ def generate_fleet(rng: random.Random, scheduler: str) -> Scenario:
     )
 
 
+def _build_machine(name: str, memory: str, zone: str) -> JsonObject:
+    node = build_node(name, "{}", zone)
+    node["metadata"]["labels"][HOSTNAME] = name
+    return {**node, "status": {"capacity": {"cpu": "4", "memory": memory, "pods": "110"}}}
+
+
 def build_nodes(scenario: Scenario, places: Sequence[tuple[str, str]]) -> list[JsonObject]:
     """Build a new worker for each pair of the node that it is like and its zone."""
-    originals = {node["metadata"]["name"]: node["metadata"] for node in scenario.nodes}
+    originals = {node["metadata"]["name"]: node for node in scenario.nodes}
     nodes = []
     for index, (like, zone) in enumerate(places):
         number = sum(other == like for other, _ in places[: index + 1])
-        node = build_node(f"{like}-new-{number}", originals[like]["annotations"][RUNS_AS], zone)
-        node["metadata"]["labels"] |= {key: value for key, value in originals[like]["labels"].items() if key == MODEL}
+        original = originals[like]
+        if "status" in original:
+            node = _build_machine(f"{like}-new-{number}", original["status"]["capacity"]["memory"], zone)
+        else:
+            node = build_node(f"{like}-new-{number}", original["metadata"]["annotations"][RUNS_AS], zone)
+        if MODEL in original["metadata"]["labels"]:
+            node["metadata"]["labels"][MODEL] = original["metadata"]["labels"][MODEL]
         nodes.append(node)
     return nodes
 
