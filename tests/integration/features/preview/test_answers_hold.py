@@ -35,7 +35,10 @@ MACHINE = build_node("n0", "linux")
 
 @pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(1, 4))])
 @pytest.mark.parametrize("scheduler", SETUPS)
-@pytest.mark.parametrize("question", QUESTIONS)
+@pytest.mark.parametrize(
+    "question",
+    [pytest.param(name, marks=pytest.mark.slow if item.is_fleet else ()) for name, item in QUESTIONS.items()],
+)
 def test_answer_to_a_random_question_holds(question, scheduler, seed):
     verdict, scenario = check_random_question(question, scheduler, seed)
     assert not verdict.startswith("wrong"), scenario

@@ -95,7 +95,7 @@ class _Pod(NamedTuple):
 
 
 def iter_purchases(scenario: Scenario, options: Sequence[str], fewer_than: int | None) -> Iterator[list[JsonObject]]:
-    """Yield each purchase of up to `MAX_ADDED` nodes with which a perfect scheduler could place all pods.
+    """Yield purchases of up to `MAX_ADDED` nodes on which a perfect scheduler could place all pods, largest first.
 
     `options` are those of `--survive`. Unless they fail zones, nothing depends on a zone, so only one is used.
     """
@@ -123,7 +123,8 @@ def iter_purchases(scenario: Scenario, options: Sequence[str], fewer_than: int |
         models = (node["metadata"]["labels"][MODEL] for node in nodes)
         return _can_pack(tuple(pods), tuple(sorted((model, room[model], ()) for model in models)))
 
-    for total in range(min(MAX_ADDED + 1, MAX_ADDED + 1 if fewer_than is None else fewer_than)):
+    most = MAX_ADDED if fewer_than is None else min(MAX_ADDED, fewer_than - 1)
+    for total in range(most, -1, -1):
         for places in combinations_with_replacement(product(sorted(likes.values()), zones), total):
             added = build_nodes(scenario, places)
             if all(map(may_fit, _iter_survivors([*scenario.nodes, *added], options))):

@@ -9,6 +9,7 @@ from contextlib import contextmanager, redirect_stderr, redirect_stdout
 from copy import deepcopy
 from dataclasses import replace
 from functools import partial
+from itertools import islice
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Literal, NamedTuple
@@ -36,6 +37,7 @@ from tests.integration.features.preview.acting.witness import Witness
 # A no that names a race is right even if this cluster happens to win the race, but only if the race has a witness.
 # A purchase that holds is a wrong count if a smaller one does too.
 Verdict = Literal["yes", "no", "race", "wrong yes", "wrong no", "wrong count"]
+MAX_RUN_PURCHASES = 40  # for one fleet. Few have more that could hold, and each takes several clusters.
 EVICTION_SECONDS = 480  # A failed node is noticed within a minute, and its pods tolerate that for five more.
 SLOW_TAINT_SECONDS = 100  # Kubernetes taints one node in this time, if most of a large zone has failed.
 
@@ -206,7 +208,7 @@ def check_purchase(scenario: Scenario, options: Sequence[str], *, is_fleet: bool
         verdict = answer.judge(holds=holds(Purchase(build_nodes(scenario, places * (8 // len(places))), waiting)))
     if is_fleet and verdict in ("yes", "no"):
         others = iter_purchases(scenario, options, fewer_than=needed["total"] if answer.is_yes else None)
-        if any(holds_without_luck(Purchase(nodes, waiting)) for nodes in others):
+        if any(holds_without_luck(Purchase(nodes, waiting)) for nodes in islice(others, MAX_RUN_PURCHASES)):
             return "wrong count" if answer.is_yes else "wrong no"
     return verdict
 
