@@ -12,7 +12,7 @@ from benchmarks.measurement import Bench, Measurement
 
 MAX_RATIO = 1.5
 FUNCTIONS = 20  # in each module
-# The first module of each application. With a word of pytest's in it, the guess has to parse all that imports it.
+# The first module of each application, which all others import.
 APPLICATIONS = {
     "a string": 'BOARD = "{word}"',
     "a string and the word fixture": 'BOARD = "{word}"\nfixture = None',

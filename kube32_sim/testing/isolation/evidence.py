@@ -24,6 +24,7 @@ from kube32_sim.testing.isolation.sources import (
     Requests,
     Search,
     Source,
+    build_word_search,
     list_defined_names,
     list_strings,
 )
@@ -136,7 +137,7 @@ class _Scopes:
     def __init__(self, config: pytest.Config) -> None:
         self.project = Project(config)
         self._options = config.known_args_namespace
-        self.search = cache(Search)
+        self.search = cache(build_word_search)
         self.used_fixtures = dict.fromkeys(map(Request, config.getini("usefixtures")), "the setting usefixtures")
         self._top = Path(abspath(config.invocation_params.dir / (self._options.confcutdir or config.rootpath)))
         plugins = (self.project.find(name, config.rootpath) for name in self._options.plugins)

@@ -9,11 +9,12 @@ import ast
 import os
 import re
 import warnings
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from copy import copy
 from fnmatch import fnmatch
 from functools import cache, cached_property
+from itertools import chain
 from pathlib import Path
 from typing import NamedTuple
 
@@ -26,8 +27,9 @@ from kube32_sim.testing.options import FIXTURE
 Function = ast.FunctionDef | ast.AsyncFunctionDef
 PACKAGE = "kube32_sim"  # The marker and `Cluster` count as requests for this name, which no fixture can override.
 _SIMULATOR_NAME = re.compile(rf"pytest\.mark\.{FIXTURE}|{PACKAGE}(\.\w+)*\.Cluster")
-# Code that defines no test needs one of these words in order to ask for anything.
-_PYTEST_WORDS = ("fixture", "usefixtures", "getfixturevalue", f".{FIXTURE}", PACKAGE)
+# Apart from tests, code asks for a cluster through pytest or one of its plugins, a `request` that it is given, or our
+# package. The decorator covers an installed package that passes on `pytest.fixture`.
+_TEST_CODE = re.compile(rf"from pytest|import [\w, ]*pytest|getfixturevalue|{PACKAGE}|@[\w.]*fixtures?\b")
 _IMPORT = re.compile(r"^[ \t]*(?:from +([\w.]+) +)?import +(\([^)]*|.*)", re.MULTILINE)
 _PLUGINS = re.compile(r"^pytest_plugins\b[^=]*=\s*([\[(][^\])]*|.*)", re.MULTILINE)
 
@@ -92,22 +94,20 @@ class _Import(NamedTuple):
 
 
 class Search:
-    """Looks for words in files and in all that they import, and reads each file only once."""
+    """Tells whether a file, or any that it imports, passes a check. Each file is checked only once."""
 
-    def __init__(self, words: Iterable[str]) -> None:
-        self._words = set(words)
-        # Skip prose and labels: in code, these words follow no other word but an import's, and precede no `.io`.
-        choices = "|".join(map(re.escape, self._words))
-        self._pattern = re.compile(rf"\b(?:(?<!\w )|(?<=from )|(?<=import ))(?:{choices})\b(?!\.io\b)")
-        self._found = Closure(self._search)
+    def __init__(self, check: Callable[[Source], object]) -> None:
+        self._found = Closure(lambda source: ({"found": True}, []) if check(source) else ({}, source.dependencies))
 
     def is_in(self, source: Source) -> bool:
         return bool(self._found.collect(source))
 
-    def _search(self, source: Source) -> tuple[dict[str, None], list[Source]]:
-        if any(word in source.text for word in self._words) and (match := self._pattern.search(source.text)):
-            return {match[0]: None}, []
-        return {}, source.dependencies
+
+def build_word_search(words: frozenset[str]) -> Search:
+    # Skip prose and labels: in code, these words follow no other word but an import's, and precede no `.io`.
+    choices = "|".join(map(re.escape, words))
+    pattern = re.compile(rf"\b(?:(?<!\w )|(?<=from )|(?<=import ))(?:{choices})\b(?!\.io\b)")
+    return Search(lambda source: any(word in source.text for word in words) and pattern.search(source.text))
 
 
 class Project:
@@ -115,7 +115,7 @@ class Project:
 
     def __init__(self, config: pytest.Config) -> None:
         self._test_prefixes = [*config.getini("python_functions"), *config.getini("python_classes")]
-        self.pytest_words = Search(_PYTEST_WORDS)
+        self.test_code = Search(lambda source: source.path.name == "conftest.py" or _TEST_CODE.search(source.text))
         self.requests = Closure(Source.expand_use)
         self._above_root = set(config.rootpath.parents)
         self._shared_roots = list_import_roots(config)
@@ -165,7 +165,7 @@ class Source:
 
     def __init__(self, project: Project, path: Path) -> None:
         self._project = project
-        self._path = path
+        self.path = path
         self._directory = path.parent
         self._fixtures: list[Fixture] | None = None
         self._content = b""
@@ -193,7 +193,7 @@ class Source:
         return not isinstance(self._find_value("pytest_plugins"), ast.List | ast.Tuple | ast.Constant)
 
     def format_place(self, line: int) -> str:
-        return f"{self._path}:{line}"
+        return f"{self.path}:{line}"
 
     def _find_all(self, names: Iterable[str]) -> list[Source]:
         return [source for name in names if (source := self._project.find(name, self._directory))]
@@ -261,7 +261,7 @@ class Source:
             return self._fixtures
         fixtures: list[Fixture] = []
         self._fixtures = fixtures  # A cycle of imports gets those that are known so far, as it does in Python.
-        if not self._project.pytest_words.is_in(self):
+        if not self._project.test_code.is_in(self):
             return fixtures
         for alias, target, statement in _iter_imports(self.statements, enters_functions=False):
             if target.name and (module := self._project.find(target.module, self._directory)):
@@ -311,13 +311,15 @@ class Source:
     def _may_define_tests(self, statement: ast.AST) -> bool:
         """Return whether a statement of a test file or a test class may, as `TestBoards = make_suite()` does."""
         names = list_defined_names(statement)
-        return not names or isinstance(statement, ast.ClassDef) or any(map(self._project.is_test, names))
+        # A function's inner tests may be collected too, as pytest-describe does.
+        nested = (node.name for node in ast.walk(statement) if isinstance(node, Function))
+        return not names or isinstance(statement, ast.ClassDef) or any(map(self._project.is_test, chain(names, nested)))
 
     @staticmethod
     def expand_use(use: _Use) -> tuple[Requests, list[_Use]]:
         """Return what a statement or a name asks for by itself, and the others that it uses."""
         source, item, is_collected = use
-        if not is_collected and not source._project.pytest_words.is_in(source):
+        if not is_collected and not source._project.test_code.is_in(source):
             return {}, []  # This spares most applications from being parsed.
         if not isinstance(item, str):
             return source._scan(item, is_collected=is_collected)
@@ -350,7 +352,7 @@ class Source:
             elif isinstance(node, ast.ClassDef):
                 marks = [getattr(each, "value", None) for each in node.body if "pytestmark" in list_defined_names(each)]
                 fixtures = (fixture.name for fixture in map(self._read_fixture, node.body) if fixture)
-                supplies = self._add_supplies(supplies, [*node.decorator_list, *marks], fixtures)
+                supplies = self._add_supplies(_Supplies(supplies.names), [*node.decorator_list, *marks], fixtures)
             elif isinstance(node, Function):
                 if fixture := self._read_fixture(node):
                     # With its own name, it asks for the one that it overrides. Mocks of its class go only to tests.
@@ -388,17 +390,17 @@ class Source:
         for call in (call for mark in marks for call in self._list_mark_calls(mark)):
             if self._is_call_of(call, "parametrize"):
                 names.update(_list_direct_parameters(call))
-            elif not any(each.arg in ("new", None) for each in call.keywords):
+            elif not any(each.arg == "new" for each in call.keywords):
                 # A patch passes no mock if it is given `new`, which may also follow its target by position.
                 mocks += self._is_call_of(call, "mock.patch") and len(call.args) < 2
                 mocks += self._is_call_of(call, "mock.patch.object") and len(call.args) < 3
         return _Supplies(frozenset(names), mocks)
 
     def _list_mark_calls(self, mark: ast.AST | None) -> list[ast.Call]:
-        """Return the calls that a decorator or the value of `pytestmark` is sure to apply."""
+        """Return the calls that a decorator or the value of `pytestmark` is sure to apply, with known arguments."""
         marks = mark.elts if isinstance(mark, ast.List | ast.Tuple) else [mark]
         values = (self._find_value(each.id) if isinstance(each, ast.Name) else each for each in marks)
-        return [each for each in values if isinstance(each, ast.Call)]
+        return [each for each in values if isinstance(each, ast.Call) and not _unpacks_arguments(each)]
 
     def _find_value(self, name: str) -> ast.expr | None:
         """Return the value of a module's variable, if it is assigned only once, and under no condition."""
@@ -481,6 +483,10 @@ def _get_dotted_name(node: ast.AST) -> str:
 
 def _calls(node: ast.AST, *functions: str) -> bool:
     return isinstance(node, ast.Call) and _get_dotted_name(node.func).endswith(functions)
+
+
+def _unpacks_arguments(call: ast.Call) -> bool:
+    return any(isinstance(each, ast.Starred) for each in call.args) or any(not each.arg for each in call.keywords)
 
 
 def _takes_value(declaration: ast.Call) -> bool:

@@ -1,9 +1,10 @@
 """Which projects and command lines begin isolation before anything is imported."""
 
+import ast
 import sys
 from collections.abc import Callable
 from pathlib import Path
-from textwrap import dedent
+from textwrap import dedent, indent
 
 import pytest
 
@@ -69,6 +70,8 @@ def decide(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> Decide
         "import pytest as pt\npytestmark = pt.mark.kube32(nodes=1)",
         "from pytest import mark as m\n@m.kube32\nclass TestIt: ...",
         "from pytest import fixture as f\n@f\ndef cluster(kube32): ...",
+        "import pytest_trio\n@pytest_trio.trio_fixture\nasync def cluster(kube32): ...",
+        f"def describe_board():\n    def describe_led():\n        {SIMULATED}",
         "def test_it(request): request.getfixturevalue('kube32')",
         "@parametrize('name', ['kube32', 'kube32_session'])\ndef test_it(request, name): request.getfixturevalue(name)",
         "@fixture(params=['kube32'])\ndef cluster(request): request.getfixturevalue(request.param)\n" + USES_CLUSTER,
@@ -130,6 +133,15 @@ def test_mention_is_no_evidence(decide: Decide, source: str | bytes) -> None:
             "a/test_it.py": "def test_it(client): ...",
         },
         {"conftest.py": "from shared import *", "shared.py": FIXTURES, "test_it.py": USES_CLUSTER},
+        {"conftest.py": "from acme import fixture as f\n@f\ndef cluster(kube32): ...", "test_it.py": USES_CLUSTER},
+        {
+            "shared.py": "import acme\n@acme.fixture\ndef cluster(kube32): ...",
+            "test_it.py": f"from shared import cluster\n{USES_CLUSTER}",
+        },
+        {
+            "shared.py": "def start(request): return request.getfixturevalue('kube32')",
+            "test_it.py": "import shared\ndef test_it(request): shared.start(request)",
+        },
         {"conftest.py": "pytest_plugins = [\n'a.shared',\n]", "a/shared.py": FIXTURES, "test_it.py": USES_CLUSTER},
         {"conftest.py": HELPERS + "def pytest_configure(): start()", "test_it.py": REAL},
         {"conftest.py": HELPERS + "start().__enter__()", "test_it.py": REAL},
@@ -181,7 +193,7 @@ IN_CLASS = f"class TestIt:\n    {SIMULATED.replace('(', '(self, ')}"
 OWN = "import pytest\n@pytest.fixture\ndef kube32(): ...\n"
 OWN_IN_CLASS = f"{IN_CLASS}\n    @pytest.fixture\n    def kube32(self): ..."
 CLIENT = "import pytest\n@pytest.fixture\ndef client(kube32): ..."
-APP = "fixture = None\ndef test_connection(kube32): ...\nclass Client:\n    def test_link(self, kube32): ..."
+APP = "import pytest\ndef test_connection(kube32): ...\nclass Client:\n    def test_link(self, kube32): ..."
 FACTORY = "def make():\n    def test_it(kube32): ...\n    return test_it"
 
 
@@ -218,6 +230,9 @@ def test_annotation_or_argument_from_elsewhere_is_no_evidence(decide: Decide, so
         f"@pytest.mark.parametrize('kube32', [1], True)\n{SIMULATED}",
         f"@pytest.mark.parametrize('kube32', [1], indirect=['kube32'])\n{SIMULATED}",
         f"@pytest.mark.parametrize('kube32', [1], indirect=SIMULATE)\n{SIMULATED}",
+        f"@pytest.mark.parametrize('kube32', [1], **OPTIONS)\n{SIMULATED}",
+        f"{MOCK}@p(*TARGET_AND_VALUE)\n{SIMULATED}",
+        f"{MOCK}@p('app.a')\nclass TestOuter:\n{indent(IN_CLASS, '    ')}",
         f"if REAL:\n    pytestmark = pytest.mark.parametrize('kube32', [1])\n{SIMULATED}",
         OWN.replace("()", "(kube32)") + SIMULATED,
         OWN.replace("()", "(kube32_session)") + SIMULATED,
@@ -283,11 +298,24 @@ def test_application_is_examined_once_for_all_test_files(decide: Decide, monkeyp
     examined = []
     expand_use = Source.expand_use
     monkeypatch.setattr(Source, "expand_use", lambda use: examined.append(use) or expand_use(use))
-    module = "import app{0}\nfixture = 'kube32'\ndef run(): app{0}.run()"
+    module = "import app{0}, pytest\nBOARD = 'kube32'\ndef run(): app{0}.run()"
     files: Files = {f"app{number}.py": module.format((number + 1) % 20) for number in range(20)}
     files |= {f"test_{number}.py": f"import app{number}\ndef test_it(): app{number}.run()" for number in range(20)}
     assert not decide(files)
     assert 40 < len(examined) == len(set(examined))
+
+
+def test_application_that_does_not_import_pytest_is_not_parsed(decide: Decide, monkeypatch: pytest.MonkeyPatch) -> None:
+    parsed = []
+    parse = ast.parse
+    monkeypatch.setattr(
+        ast, "parse", lambda source, *args, **named: parsed.append(source) or parse(source, *args, **named)
+    )
+    app = b"BOARD = 'kube32'\ndef fixture(settings): return settings.kube32"
+    test = b"import app, pytest\ndef test_it(): app.fixture(None)"
+    assert not decide({"app.py": app, "test_it.py": test})
+    assert test in parsed
+    assert app not in parsed
 
 
 @pytest.mark.slow
