@@ -41,7 +41,8 @@ FROZEN_CLOCK_HINT = (
     'Call advance() or wait_for(), or use clock="ticking" to let time pass by itself.'
 )
 MAX_RUSHED_INTERVAL = 0.05  # mean seconds between reads that can be explained without any sleep
-# On the shared clock, a test has no reason to mock a sleep, so only the many reads of a retry loop suggest one.
+# A mocked sleep reaches neither the request log nor the shared clock, so only the number of reads can suggest one. On
+# that clock, few tests mock a sleep, so it takes as many as a retry loop makes.
 MIN_SHARED_CLOCK_POLLS = 10
 RUSH_WINDOW = 5.0  # seconds before a failure; earlier reads were followed by an advance or by other work
 RUSHED_POLLS_HINT = "a client repeated a read ({request}) while almost no cluster time passed, and work was due."
