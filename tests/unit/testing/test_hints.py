@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
+from kube32_sim.apiserver.authentication.local_users import OTHER_USER_DENIAL
 from kube32_sim.apiserver.filters.idle import BUSY_WARNING
 from kube32_sim.testing.hints import replace_flags, reword_hints
 from tests.support.servers import CLONE
@@ -80,5 +81,6 @@ def test_every_message_that_suggests_a_flag_of_serve_is_reworded() -> None:
     # A flag at the start, before a colon or in parentheses names the cause of a problem instead of a remedy.
     remedies = [reword_hints(text) for text in messages if not re.search(r"^--|--[\w-]+[:)]", text)]
     remedies.remove(BUSY_WARNING)  # It names a member of `limits`, for which `reword_hints` has no wording.
+    remedies.remove(OTHER_USER_DENIAL)  # Its remedy is for another user's simulator, so it names every form.
     still_with_flags = [text for text in remedies if replace_flags(text) != text]
     assert still_with_flags == [], "write `use --flag VALUE`, or add the wording to testing/hints.py"
