@@ -158,9 +158,7 @@ class BoardRunner:
             if pod_starts.rules_out(name):
                 self.on_finished(name)
                 continue
-            async with _build_cluster(
-                strict=self.strict, host=self.host, port=self.port, allow_anonymous=True
-            ) as cluster:
+            async with _build_cluster(strict=self.strict, host=self.host, port=self.port) as cluster:
                 self.port = cluster.port
                 # A board may know this machine by any name, or reach it through a forwarded port.
                 assert cluster.handler.authenticator.origins is not None
@@ -196,7 +194,9 @@ class BoardRunner:
 
 def _build_cluster(**fields: Unpack[OptionKeywords]) -> Engine:
     # With this eviction timeout, a node is tainted NoExecute as soon as its Lease expires.
-    return Engine(ServeOptions(nodes=0, clock="real", eviction_timeout=DEFAULT_LEASE_SECONDS), **fields)
+    # A board is on another machine, and a script may run as another user, as in a container.
+    options = ServeOptions(nodes=0, clock="real", eviction_timeout=DEFAULT_LEASE_SECONDS, allow_anonymous=True)
+    return Engine(options, **fields)
 
 
 async def _run_joined_check(name: str, bench: Bench) -> CheckResult:

@@ -19,6 +19,7 @@ from kube32_sim.apiserver.authentication.local_users import LocalUsers
 from kube32_sim.client import CONFIG_MAPS
 from kube32_sim.client.http import HttpClient
 from kube32_sim.cluster.engine import Engine
+from kube32_sim.testing.kubelet_checks import runner
 from tests.support.objects import namespaced_config_map
 from tests.support.wire import request_once
 
@@ -78,6 +79,11 @@ async def test_refused_discovery_has_a_warning_that_kubectl_prints(trust_nobody)
 async def test_option_or_credentials_admit_another_user(trust_nobody, option) -> None:
     async with Engine(nodes=0, clock="virtual", **{option: True}) as cluster, HttpClient(cluster.access) as client:
         assert (await client.request("GET", SECRETS))["kind"] == "SecretList"
+
+
+async def test_cluster_of_check_kubelet_admits_another_user(trust_nobody) -> None:
+    async with runner._build_cluster() as cluster:
+        assert (await request_once(cluster.port, "GET", SECRETS)).status == 200
 
 
 @pytest.mark.parametrize(
