@@ -170,7 +170,7 @@ def _parse_yaml_stream(text: str, lines_before: int, limit_size: bool, dialect: 
             yield Document(None, line, error_message=f"yaml: line {line}: {problem}")
             continue
         if value is not None:
-            yield Document(value, offset + 1, tuple(_offset_line_number(message, offset) for message in repeated))
+            yield Document(value, offset + 1, tuple(offset_line_number(message, offset) for message in repeated))
 
 
 def _describe_invisible_cause(document: bytes, line: int) -> str:
@@ -184,6 +184,6 @@ def _describe_invisible_cause(document: bytes, line: int) -> str:
     return ""
 
 
-def _offset_line_number(message: str, lines: int) -> str:
+def offset_line_number(message: str, lines: int) -> str:
     """Add `lines` to the first line number in a message, which makes the number relative to the whole stream."""
     return _LINE.sub(lambda match: f"line {int(match[1]) + lines}", message, count=1)

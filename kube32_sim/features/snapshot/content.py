@@ -19,16 +19,12 @@ from kube32_sim.apimachinery.inputs.text import (
 
 GZIP_MAGIC = b"\x1f\x8b"
 HEADER_BYTES = 400
-MAX_EXPORT_BYTES = 512 << 20
-MAX_EXPORT_MEMORY = 2 << 30  # With the program itself, this fits into 3 GB.
-_MAX_COMPRESSED_BYTES = 1 << 30
+MAX_EXPORT_BYTES = 1 << 30
+MAX_SAVED_OBJECT_BYTES = 256 << 20  # A server can be configured to store objects that are larger than a manifest.
 # An export may decompress to the base size plus this many times its own size. Exports compress by a factor of 10 to 50,
 # and a decompression bomb by 1,000.
 _BASE_DECOMPRESSED_BYTES = 64 << 20
 _MAX_COMPRESSION_RATIO = 100
-# The bytes that are needed for what a token starts, in JSON or YAML: a collection, an entry or an API object.
-_MEMORY_BY_TOKEN = {"{": 200, "[": 100, ":\n": 200, "- ": 100, ",": 40, ":": 60, "metadata": 2000}
-_TEXT_COPIES = 5  # of all but the indentation, while a file is decoded, parsed and encoded again
 # Every snapshot starts with its header, as JSON or as YAML.
 _HEADER = re.compile(r'[-{"\s]*apiVersion[":\s]+sim\.kube32\.io/\w+[",\s]+kind[":\s]+Snapshot\b')
 
@@ -54,43 +50,25 @@ def read_content(file: str) -> bytes:
 
 def _decode_within_limits(file: str, chunks: Iterator[bytes]) -> Iterator[str]:
     first = next(chunks)
-    if not is_snapshot(first):
-        check_file_size(file, _MAX_COMPRESSED_BYTES if first.startswith(GZIP_MAGIC) else MAX_EXPORT_BYTES)
     max_bytes = MAX_EXPORT_BYTES
+    if not is_snapshot(first):
+        check_file_size(file, max_bytes)
     if first.startswith(GZIP_MAGIC):
-        compressed = b"".join(limit_size(chain([first], chunks), _MAX_COMPRESSED_BYTES))
+        compressed = b"".join(limit_size(chain([first], chunks), max_bytes))
         max_bytes = min(_BASE_DECOMPRESSED_BYTES + _MAX_COMPRESSION_RATIO * len(compressed), max_bytes)
         chunks = read_chunks(gzip.GzipFile(fileobj=BytesIO(compressed)))
         first = next(chunks)
     if is_snapshot(first):
-        return _limit_object_size(decode_chunks(chain([first], chunks)))
+        return _limit_object_size(decode_chunks(chain([first], chunks)), MAX_SAVED_OBJECT_BYTES)
     # Check the size first, so that an endless file is refused for that reason, whatever it contains.
-    return _limit_memory(_limit_object_size(decode_chunks(limit_size(chain([first], chunks), max_bytes))))
+    return _limit_object_size(decode_chunks(limit_size(chain([first], chunks), max_bytes)), MAX_FILE_BYTES)
 
 
-def _limit_object_size(texts: Iterable[str]) -> Iterator[str]:
+def _limit_object_size(texts: Iterable[str], max_bytes: int) -> Iterator[str]:
     """Pass on text for as long as objects keep coming, so that the larger limits apply only to many objects."""
     size = 0
     for text in texts:
         size = 0 if "metadata" in text else size + len(text)
-        if size > MAX_FILE_BYTES:
-            raise InputError(f"an object is larger than the limit of {MAX_FILE_BYTES >> 20} MiB")
-        yield text
-
-
-def _limit_memory(texts: Iterable[str]) -> Iterator[str]:
-    """Pass on the text of an export, unless its objects would need too much memory.
-
-    A limit on bytes cannot do this: kubectl's indented JSON takes three times its size once parsed, and dense JSON
-    sixty times. Nor can the parser, because orjson crashes when memory runs out.
-    """
-    memory = 0
-    for text in texts:
-        memory += sum(size * text.count(token) for token, size in _MEMORY_BY_TOKEN.items())
-        memory += len(text) + _TEXT_COPIES * (len(text) - text.count(" "))
-        if memory > MAX_EXPORT_MEMORY:
-            raise InputError(
-                f"its objects would need more than the limit of {MAX_EXPORT_MEMORY >> 20} MiB of memory; "
-                "export fewer of them, or use `kube32-sim snapshot save`, whose files have no limit"
-            )
+        if size > max_bytes:
+            raise InputError(f"an object is larger than the limit of {max_bytes >> 20} MiB")
         yield text

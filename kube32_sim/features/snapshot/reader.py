@@ -19,6 +19,8 @@ from kube32_sim.apis import sim
 from kube32_sim.client.manifests import Manifest, ManifestError, is_list, parse_manifests
 from kube32_sim.features.snapshot.content import is_snapshot, read_content
 from kube32_sim.features.snapshot.files import STDIO, YAML_DOCUMENT_END
+from kube32_sim.features.snapshot.large_lists import LargeList, extract_large_lists
+from kube32_sim.features.snapshot.memory import check_estimate, check_headroom
 from kube32_sim.options import BASELINE, DEFAULT_PROFILE, CommandError
 from kube32_sim.storage.gc_pause import pause_gc
 
@@ -65,7 +67,7 @@ class SnapshotContents:
 
     def parse_manifests(self) -> list[Manifest]:
         """Parse the lines. Raise ManifestError if one is invalid."""
-        return parse_manifests(map(_parse_line, self.lines, map(str, self.sources)))
+        return parse_manifests(map(_parse_line, check_headroom(self.lines), map(str, self.sources)))
 
     @property
     def is_complete(self) -> bool:
@@ -142,14 +144,16 @@ class _SnapshotParser:
         self._metadata: JsonObject = {}
         self._warnings: list[str] = []
         self._left_out: list[str] = []
+        self._large_lists: dict[str, LargeList] = {}  # those of the current file that have not been read yet
 
     def add_file(self, file: str) -> None:
         display_name = "stdin" if file == STDIO else file
         try:
-            data = read_content(file)
+            self._add_content(read_content(file), display_name)
         except InputError as error:
             self.problems.append(f"{display_name}: {error}")
-            return
+
+    def _add_content(self, data: bytes, display_name: str) -> None:
         earlier_headers = len(self._headers)
         earlier_objects = self._count_objects()
         earlier_problems = len(self.problems)
@@ -204,7 +208,7 @@ class _SnapshotParser:
 
     def _parse_lines(self, lines: Sequence[bytes], display_name: str) -> None:
         kinds = _KindCache()
-        for number, line in enumerate(lines, 1):
+        for number, line in enumerate(check_headroom(lines), 1):
             if not line or line.isspace():
                 continue
             source = SourceLocation(display_name, number)
@@ -221,6 +225,9 @@ class _SnapshotParser:
                 self._add_value(value, source)
 
     def _parse_documents(self, data: bytes, display_name: str) -> None:
+        if not is_snapshot(data):
+            data, self._large_lists = extract_large_lists(data)
+            check_estimate(data)
         number = 0
         for number, document in enumerate(parse_documents(data.decode(), limit_size=False), 1):
             source = SourceLocation(display_name, document=number)
@@ -231,6 +238,8 @@ class _SnapshotParser:
                 self._add_value(document.value, source)
         if not number:
             self.problems.append(f"{display_name}: the file is empty")
+        if self._large_lists and not self.problems:
+            raise InputError("it has many items, but no `kind: List`; it may have been cut off")
 
     def _add_value(self, value: Any, source: SourceLocation) -> None:
         if not isinstance(value, dict):
@@ -251,6 +260,8 @@ class _SnapshotParser:
 
     def _add_header(self, value: JsonObject, source: SourceLocation) -> None:
         spec = value["spec"] if isinstance(value.get("spec"), dict) else {}
+        if not isinstance(spec.get("objects"), int | None):
+            self.problems.append(f"{source}: spec.objects must be an integer; correct it, or delete the field")
         self._headers.append(spec)
         self._metadata = value.get("metadata") or {}
         if isinstance(spec.get("leftOut"), list):
@@ -261,6 +272,8 @@ class _SnapshotParser:
         if not isinstance(items, list | None):
             self.problems.append(f"{source}: items: must be an array")
             return
+        if items and isinstance(items[0], str):
+            items = self._large_lists.pop(items[0], items)
         implied = {"apiVersion": value.get("apiVersion"), "kind": kind.removesuffix("List")} if kind != "List" else {}
         for number, item in enumerate(items or ()):
             typed = {**implied, **item} if isinstance(item, dict) else item
@@ -272,7 +285,7 @@ class _SnapshotParser:
 
 def _describe_loss(headers: Sequence[JsonObject], found: int, *, is_unfinished: bool) -> str | None:
     """Return what a snapshot with `found` whole objects has lost, and how to use the rest."""
-    saved = sum(spec["objects"] for spec in headers if isinstance(spec.get("objects"), int))
+    saved = sum(spec.get("objects") or 0 for spec in headers)
     if found < saved:
         return (
             f"it has {found} of {saved} saved objects; to use the rest, or a file that you filtered on purpose, delete "
@@ -287,7 +300,7 @@ def _describe_loss(headers: Sequence[JsonObject], found: int, *, is_unfinished: 
 def _has_unfinished_line(lines: Sequence[bytes]) -> bool:
     """Return whether the lines are a snapshot that was cut off inside the last one."""
     try:
-        orjson.loads(lines[-1])
+        orjson.loads(next(check_headroom(lines[-1:])))
     except orjson.JSONDecodeError:
         return is_snapshot(lines[0]) and bool(lines[-1].strip())
     return False

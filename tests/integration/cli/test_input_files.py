@@ -19,7 +19,7 @@ from kube32_sim.apimachinery.serializer.field_validation import format_unknown_f
 from kube32_sim.apiserver.authentication.authenticator import read_tokens
 from kube32_sim.apiserver.endpoints.responses import build_warning_header
 from kube32_sim.client.manifests import ManifestError, load_objects, read_manifests
-from kube32_sim.features.snapshot import content, reader
+from kube32_sim.features.snapshot import content, memory, reader
 from kube32_sim.options import CommandError, OptionError
 from tests.support.commands import CommandResult, RunCommand
 from tests.support.file_readers import CONFIG_MAP, NODE, SCENARIO, SNAPSHOT
@@ -133,18 +133,25 @@ def test_file_past_the_limit_is_refused_without_collecting_it(tmp_path, monkeypa
 def test_header_of_a_snapshot_does_not_admit_endless_other_text(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(content, "MAX_FILE_BYTES", 1 << 20)
+    monkeypatch.setattr(content, "MAX_SAVED_OBJECT_BYTES", 1 << 20)
     with pytest.raises(InputError, match="an object is larger than the limit of 1 MiB"):
         content.read_content(str(write(tmp_path / "state", SNAPSHOT + "y\n" * (2 << 20))))
 
 
+def test_only_a_snapshot_may_have_an_object_that_is_larger_than_a_manifest(tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr(content, "MAX_FILE_BYTES", 1 << 20)
+    large = json.dumps({"apiVersion": "v1", "kind": "ConfigMap", "data": {"a": "x" * (3 << 20)}})
+    assert content.read_content(str(write(tmp_path / "snapshot", SNAPSHOT + large)))
+    with pytest.raises(InputError, match="an object is larger than the limit of 1 MiB"):
+        content.read_content(str(write(tmp_path / "export", large)))
+
+
 @pytest.mark.parametrize("item", ["[[[]]],", '{"":{}},', "- a:\n"])
 def test_dense_export_is_refused_by_its_memory_long_before_its_size(tmp_path, monkeypatch, item: str) -> None:
-    monkeypatch.setattr(content, "MAX_EXPORT_MEMORY", 20 << 20)
-    assert content.read_content(str(write(tmp_path / "sparse", " " * (10 << 20))))
-    assert content.read_content(str(write(tmp_path / "snapshot", SNAPSHOT + item * 100_000)))
-    with pytest.raises(InputError, match=r"20 MiB of memory; export fewer of them, or use `kube32-sim snapshot save`"):
-        content.read_content(str(write(tmp_path / "dense", item * 100_000)))
+    monkeypatch.setattr(memory, "MAX_PARSING_MEMORY", 20 << 20)
+    assert reader.read_snapshot([str(write(tmp_path / "sparse", CONFIG_MAP + " " * (10 << 20)))]).lines
+    with pytest.raises(CommandError, match=r"20 MiB of memory; use .* `kube32-sim snapshot save`"):
+        reader.read_snapshot([str(write(tmp_path / "dense", item * 100_000))])
 
 
 @pytest.mark.parametrize("indent", [None, 4])
@@ -190,6 +197,8 @@ def test_densest_manifest_below_the_limit_is_refused_within_3_gb(tmp_path: Path,
 def test_kubectls_export_of_50000_pods_is_previewed_within_3_gb(tmp_path: Path) -> None:
     exported = [json.loads(line) for line in reader.read_snapshot([KIND]).lines]
     node, pod = (next(obj for obj in exported if obj["kind"] == kind) for kind in ("Node", "Pod"))
+    # With these variables, a pod has the usual size of one in production, and the file has about 600 MB.
+    pod["spec"]["containers"][0]["env"] = [{"name": f"SETTING_{n}", "value": "example"} for n in range(40)]
     pods = [pod | {"metadata": pod["metadata"] | {"name": f"p{n}", "uid": f"u{n}"}} for n in range(50_000)]
     export = json.dumps({"apiVersion": "v1", "items": [node, *pods], "kind": "List"}, indent=4)
     app = write(tmp_path / "app.yaml", "{apiVersion: v1, kind: ConfigMap, metadata: {name: a}}")

@@ -166,6 +166,14 @@ def test_cut_off_snapshot_is_read_once_all_of_the_advice_is_followed(
     assert names(file) == ["a"]
 
 
+@pytest.mark.parametrize("count", ["2", 2.0, [2]])
+def test_count_that_is_not_an_integer_does_not_skip_the_check(tmp_path: Path, count: object) -> None:
+    file = tmp_path / "state.jsonl"
+    file.write_bytes(lines({**HEADER, "spec": {"objects": count}}, A))
+    with pytest.raises(CommandError, match=r"line 1: spec\.objects must be an integer"):
+        read_snapshot([str(file)])
+
+
 def test_other_file_does_not_hide_that_a_snapshot_lost_an_object(tmp_path: Path) -> None:
     file = tmp_path / "state.jsonl"
     file.write_bytes(write_snapshot(file, A, B).replace(lines(A), b""))
