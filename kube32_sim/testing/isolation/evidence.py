@@ -122,7 +122,8 @@ class _Scope:
                         seen.add(request)
                         pending.append((request, inner_place))
                 asks_for_overridden = any(each.name == name for each in needed)
-                may_leave_ours = fixture.is_conditional and name in _OUR_WORDS  # as in `except ImportError:`
+                # A namesake may not exist, as under `except ImportError:`, or may choose one of ours at run time.
+                may_leave_ours = name in _OUR_WORDS and (fixture.is_conditional or fixture.source.computes_requests)
                 if not asks_for_overridden and not may_leave_ours:
                     break
             else:

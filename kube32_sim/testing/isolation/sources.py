@@ -192,6 +192,11 @@ class Source:
     def has_conditional_plugins(self) -> bool:
         return not isinstance(self._find_value("pytest_plugins"), ast.List | ast.Tuple | ast.Constant)
 
+    @cached_property
+    def computes_requests(self) -> bool:
+        """Whether the file asks for a fixture whose name it does not spell out."""
+        return re.search(r"""getfixturevalue\(\s*[^'"\s]""", self.text) is not None
+
     def format_place(self, line: int) -> str:
         return f"{self.path}:{line}"
 

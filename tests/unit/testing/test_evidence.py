@@ -254,6 +254,7 @@ def test_use_beside_an_argument_from_elsewhere_is_evidence(decide: Decide, sourc
         {"app.py": APP, "conftest.py": "import app\napp.test_connection(1)", "test_it.py": REAL},
         {"app.py": APP, "pytest.ini": "[pytest]\naddopts = --doctest-modules"},
         {"conftest.py": OWN, "test_it.py": SIMULATED},
+        {"conftest.py": OWN.replace("(): ...", "(request): request.getfixturevalue('rig')"), "test_it.py": SIMULATED},
         {"conftest.py": OWN + CLIENT, "test_it.py": "def test_it(client): ..."},
         {"conftest.py": "from boards import kube32", "boards.py": OWN, "test_it.py": SIMULATED},
         {"conftest.py": "pytest_plugins = ['boards']", "boards.py": OWN, "test_it.py": SIMULATED},
@@ -275,6 +276,7 @@ def test_projects_own_function_or_fixture_is_no_evidence(decide: Decide, files: 
         {"conftest.py": "if REAL:\n    from boards import *", "boards.py": OWN, "test_it.py": SIMULATED},
         {"conftest.py": "pytest_plugins = ['boards'] if REAL else []", "boards.py": OWN, "test_it.py": SIMULATED},
         {"conftest.py": HELPERS + OWN.replace("...", "start()"), "test_it.py": SIMULATED},
+        {"conftest.py": OWN.replace("(): ...", "(request): request.getfixturevalue(NAME)"), "test_it.py": SIMULATED},
     ],
 )
 def test_use_beside_a_projects_own_function_or_fixture_is_evidence(decide: Decide, files: Files) -> None:
