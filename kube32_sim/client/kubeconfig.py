@@ -294,24 +294,18 @@ def find_servers(
     return list(by_url.values())
 
 
-def _lower_scheme(url: str) -> str:
-    scheme, separator, rest = url.partition("://")
-    return f"{scheme.lower()}://{rest}" if separator else url
-
-
 def _build_access_from_url(url: str) -> Access:
     """Build connection settings from a server URL.
 
     A username and password in the URL are moved to their own fields, because the URL appears in messages.
     """
-    url = _lower_scheme(url)
-    scheme, _, rest = url.partition("://")
-    authority, slash, path = rest.partition("/")
-    user, at, host = authority.rpartition("@")
-    if not at:
+    scheme, separator, rest = url.partition("://")
+    if not separator:
         return Access(url)
+    authority, slash, path = rest.partition("/")
+    user, _, host = authority.rpartition("@")
     name, _, password = user.partition(":")
-    return Access(f"{scheme}://{host}{slash}{path}", username=unquote(name), password=unquote(password))
+    return Access(f"{scheme.lower()}://{host}{slash}{path}", username=unquote(name), password=unquote(password))
 
 
 def read_access(paths: list[Path], context_name: str = "", server: str = "") -> Access:
@@ -343,17 +337,18 @@ def read_access(paths: list[Path], context_name: str = "", server: str = "") -> 
     if not isinstance(insecure, bool):
         raise KubeconfigError(f"the kubeconfig {source}: insecure-skip-tls-verify must be true or false")
     origin = Commands(kubeconfigs=tuple(str(path.absolute()) for path in paths), context=current)
+    address = _build_access_from_url(cluster["server"])
     access = Access(
         origin=origin,
-        server=_lower_scheme(cluster["server"]),
+        server=address.server,
         token=_read_token(user, user_dir, source),
         ca=_read_data_or_file(cluster, "certificate-authority", base_dir),
         insecure=insecure,
         server_name=_get_string(cluster, "tls-server-name", source),
         client_certificate=_read_data_or_file(user, "client-certificate", user_dir),
         client_key=_read_data_or_file(user, "client-key", user_dir),
-        username=_get_username(user, source),
-        password=_get_string(user, "password", source),
+        username=address.username or _get_username(user, source),
+        password=address.password or _get_string(user, "password", source),
         namespace=_get_string(context, "namespace", source),
         impersonation=_read_impersonation(user, source),
     )

@@ -294,6 +294,11 @@ def test_access_repr_hides_credentials() -> None:
     assert "marker" not in repr(access)
 
 
+def test_url_credentials_are_stripped_from_a_kubeconfigs_server(tmp_path: Path) -> None:
+    access = read_access([write(tmp_path / "config", config("https://ann:secret@sim.example.com"))])
+    assert (access.server, access.username, access.password) == ("https://sim.example.com", "ann", "secret")
+
+
 def test_url_credentials_are_stripped_from_server_address() -> None:
     access = find_access("https://ann:mark%40er@sim.example.com:6443/base", "", {})
     assert (access.server, access.username) == ("https://sim.example.com:6443/base", "ann")
