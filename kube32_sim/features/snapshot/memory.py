@@ -25,7 +25,7 @@ def check_estimate(data: bytes) -> None:
     if memory > MAX_PARSING_MEMORY:
         raise InputError(
             f"its objects would need more than the limit of {MAX_PARSING_MEMORY >> 20} MiB of memory; "
-            "use the whole, unchanged output of `kubectl get` as JSON or YAML, or `kube32-sim snapshot save`"
+            "save a snapshot instead, or keep the whole export as it was printed, in JSON or YAML"
         )
 
 

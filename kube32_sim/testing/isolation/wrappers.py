@@ -21,7 +21,7 @@ from shlex import quote
 from kube32_sim.apimachinery.mock_defenses.unmocked import is_file, unmocked_os
 
 REFUSAL = (
-    "a script ran kubectl or Helm with your own kubeconfig, and was given an address that refuses connections instead, "
+    "a script gave your own kubeconfig to Helm or kubectl, and got an address that refuses connections instead, "
     "because this run is isolated and the test has not asked for a simulated cluster. To run the script against the "
     "simulator, add the kube32 fixture. To test a real cluster, give it a run of its own with -o kube32_isolate=false."
 )

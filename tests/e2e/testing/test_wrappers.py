@@ -171,4 +171,4 @@ def test_list(): run_script("export KUBECONFIG=~/.kube/config; helm list || true
     suite.write(test_it=HEADER + tests)
     result = suite.run()
     result.assert_outcomes(passed=3, warnings=1)
-    result.stdout.fnmatch_lines(["test_it.py::test_list", "*ApiWarning: a script ran kubectl or Helm *"])
+    result.stdout.fnmatch_lines(["test_it.py::test_list", "*ApiWarning: a script gave your own kubeconfig *"])
