@@ -173,7 +173,7 @@ def _list_inner_middleware(
         has_kube32_workloads=profile.api.lenient and profile.has_controllers,
         pod_stop_latency=profile.kubelet.pod_stop_latency,
     )
-    return [*middleware, hints.wrap, partial(wrap_with_summaries, api.registry.table, profile.firmware)]
+    return [*middleware, hints.wrap, partial(wrap_with_summaries, api.registry, profile.firmware)]
 
 
 def _label_secret(client: LocalClient, clock: Clock, namespace: str, name: str, labels: Mapping[str, str]) -> None:

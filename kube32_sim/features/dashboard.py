@@ -4,84 +4,112 @@ Like a Table for kubectl, the summary holds what the server derives from an obje
 those rules. Only the page of the same version reads it, so its fields may change freely.
 """
 
-from collections.abc import Awaitable, Callable
-from functools import cache
+from collections.abc import Callable
+from functools import cache, partial
 
 import orjson
 from aiohttp import web
 
+from kube32_sim.apimachinery.authorization import AuthorizationAttributes
+from kube32_sim.apimachinery.group_resources import ENDPOINT_SLICES, NODES, PODS
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.paths import Endpoint, RequestTarget
 from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
-from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.core.node_state import (
     MEMORY_FREE_ANNOTATION,
     MEMORY_RESOURCES,
     list_constant_resources,
     reports_free_resources,
 )
-from kube32_sim.apis.core.pod.state import (
-    ORDINARY_WAITS,
-    get_default_container,
-    is_pending_or_waiting,
-    list_container_statuses,
-)
-from kube32_sim.apis.printers import get_columns
+from kube32_sim.apis.core.pod.state import get_default_container, is_pending_or_waiting, is_sidecar
+from kube32_sim.apis.sim import GROUP
 from kube32_sim.apiserver.endpoints.formats import VersioningCodec
 from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext
+from kube32_sim.apiserver.registry.registry import Registry
+from kube32_sim.features.why import objects, services, verdicts
+from kube32_sim.features.why.journal_index import RESOURCE_BY_KIND
+from kube32_sim.features.why.unknown_nodes import is_out_of_reach
 from kube32_sim.options import Firmware
 from kube32_sim.scheduler.kube32.model import compute_pod_request, index_amounts_by_name, read_node
 from kube32_sim.scheduler.kubernetes.requests import compute_pod_requests, parse_amounts
 from kube32_sim.storage.objects import HeartbeatRevision, StoredObject
 
-_SUMMARIZED_KINDS = {("", "Node"), ("", "Pod"), ("batch", "Job")}
+_POLLED_RESOURCES = {ENDPOINT_SLICES, *(RESOURCE_BY_KIND[kind] for kind in objects.KINDS if kind != "Node")}
 
 
 def wrap_with_summaries(
-    table: ResourceTable, firmware: Firmware, handler: HandlerFunc, endpoint: Endpoint, target: RequestTarget
+    registry: Registry, firmware: Firmware, handler: HandlerFunc, endpoint: Endpoint, target: RequestTarget
 ) -> HandlerFunc:
-    is_read = endpoint.verb in ("get", "list", "watch") and not endpoint.subresource
-    if not is_read or (target.resource_type.group, target.resource_type.kind) not in _SUMMARIZED_KINDS:
+    kind, resource = target.resource_type.kind, (endpoint.group, endpoint.plural)
+    is_watched = resource in (NODES, PODS)
+    is_polled = (kind in verdicts.KINDS and resource in _POLLED_RESOURCES) or resource == (GROUP, "clocks")
+    # A verdict also depends on other objects, so a watch could not keep it up to date.
+    verbs = ("get", "list", "watch") if is_watched else ("get", "list")
+    if not (is_watched or is_polled) or endpoint.verb not in verbs or endpoint.subresource:
         return handler
-    codec = _SummarizingCodec(table, firmware)
 
-    def handle(context: RequestContext, accept: str) -> Awaitable[web.StreamResponse]:
-        if "simSummary" in context.query:
-            context.codec = codec
-        return handler(context, accept)
+    async def handle_with_summary(context: RequestContext, accept: str) -> web.StreamResponse:
+        if kind == "Service":
+            await registry.ensure_fresh(registry.table.get_by_group_resource(ENDPOINT_SLICES))
+        encode = partial(_encode_watched, kind, firmware) if is_watched else _build_polled_encoder(registry, context)
+        context.codec = _SummarizingCodec(registry.table, encode)
+        return await handler(context, accept)
 
-    return handle
+    return lambda context, accept: (handle_with_summary if "simSummary" in context.query else handler)(context, accept)
 
 
 class _SummarizingCodec(VersioningCodec):
-    def __init__(self, table: ResourceTable, firmware: Firmware) -> None:
+    def __init__(self, table: ResourceTable, encode_summary: Callable[[StoredObject], bytes]) -> None:
         super().__init__(table, omits_managed_fields=True)
         self.key = "summary"
-        self._firmware = firmware
+        self._encode_summary = encode_summary
 
     def _encode_without_type(self, resource_type: ResourceType, stored: StoredObject) -> bytes:
-        # No summary has a timestamp, so all heartbeats of a node share one.
-        source = stored.base if isinstance(stored, HeartbeatRevision) else stored
-        field = source.summarize(_get_field_encoder(resource_type.group, resource_type.kind, self._firmware))
-        return b"%b,%b}" % (stored.get_raw_without_managed_fields()[:-1], field)
+        return b'%b,"summary":%b}' % (stored.get_raw_without_managed_fields()[:-1], self._encode_summary(stored))
+
+
+def _build_polled_encoder(registry: Registry, context: RequestContext) -> Callable[[StoredObject], bytes]:
+    """Return what summarizes the Services, the workloads or the Clock of one request, for its user."""
+    kind, store = context.resource_type.kind, registry.store
+
+    @cache
+    def may_list(resource: GroupResource) -> bool:
+        namespace = "" if resource == NODES else context.info.namespace
+        attributes = AuthorizationAttributes("list", resource[0], "v1", resource[1], "", namespace)
+        return registry.authorizer.decide(context.user, attributes).allowed
+
+    def encode(stored: StoredObject) -> bytes:
+        if kind == "Clock":  # The page asks for it every second, and loads its lists only if this count has changed.
+            resources = _POLLED_RESOURCES.intersection(store.list_group_resources())
+            return orjson.dumps({"changes": sum(store.get_changes(resource).position for resource in resources)})
+        summary: JsonObject = {"verdict": judge.judge(kind, stored)}
+        if kind == "Service" and context.info.verb == "get":
+            summary["columns"] = verdicts.build_text_cells("", kind, stored.get_object())
+            if may_list(ENDPOINT_SLICES):
+                summary["endpoints"] = services.list_endpoints(store, stored.get_object())
+        return orjson.dumps(summary)
+
+    judge = verdicts.Judge(registry, may_list)
+    return encode
+
+
+def _encode_watched(kind: str, firmware: Firmware, stored: StoredObject) -> bytes:
+    # No summary has a timestamp, so all heartbeats of a node share one.
+    source = stored.base if isinstance(stored, HeartbeatRevision) else stored
+    return source.summarize(_get_encoder(kind, firmware))
 
 
 @cache  # A stored object retains its summaries by function.
-def _get_field_encoder(group: str, kind: str, firmware: Firmware) -> Callable[[JsonObject], bytes]:
-    return lambda obj: b'"summary":' + orjson.dumps(summarize(group, kind, obj, firmware))
+def _get_encoder(kind: str, firmware: Firmware) -> Callable[[JsonObject], bytes]:
+    return lambda obj: orjson.dumps(summarize(kind, obj, firmware))
 
 
-def summarize(group: str, kind: str, obj: JsonObject, firmware: Firmware) -> JsonObject:
-    """Return an object's summary. Its `columns` are the texts that `kubectl get` prints, without those that age."""
-    columns = get_columns(group, kind)
-    cells = zip(columns.definitions, columns.cells(obj), strict=True)
-    summary = {"columns": {column.name: cell for column, cell in cells if isinstance(cell, str)}}
-    if kind == "Node":
-        return summary | _summarize_node(obj, firmware)
-    if kind == "Pod":
-        return summary | _summarize_pod(obj, firmware)
-    return summary
+def summarize(kind: str, obj: JsonObject, firmware: Firmware) -> JsonObject:
+    """Return the summary of a Node or a Pod."""
+    fields = _summarize_node(obj, firmware) if kind == "Node" else _summarize_pod(obj, firmware)
+    return {"columns": verdicts.build_text_cells("", kind, obj), **fields}
 
 
 def _summarize_node(node: JsonObject, firmware: Firmware) -> JsonObject:
@@ -96,6 +124,7 @@ def _summarize_node(node: JsonObject, firmware: Firmware) -> JsonObject:
         reported["memory"] = parse_amount(get_annotations(node)[MEMORY_FREE_ANNOTATION])
         constant.discard("memory")
     return {
+        "isUnreachable": is_out_of_reach(node),
         "isBoard": reports_free_resources(node),
         "capacity": _omit_zeros(capacity | index_amounts_by_name(board.capacity)),
         "reported": _omit_zeros(reported),
@@ -108,19 +137,21 @@ def _summarize_pod(pod: JsonObject, firmware: Firmware) -> JsonObject:
     spec = pod["spec"]
     status = pod.get("status") or {}
     on_board = index_amounts_by_name(compute_pod_request(spec, firmware=firmware).amounts)
+    failing = verdicts.list_failing_containers(pod)
+    # While an init container runs, the main containers have no logs yet.
+    sidecars = {container["name"] for container in spec.get("initContainers") or () if is_sidecar(container)}
+    initializing = [
+        entry.get("name")
+        for entry in status.get("initContainerStatuses") or ()
+        if "running" in (entry.get("state") or {}) and not (entry.get("name") in sidecars and entry.get("started"))
+    ]
     return {
         "boardRequests": _omit_zeros(on_board),
         "requests": _omit_zeros(compute_pod_requests(spec)),
         "isUnsettled": is_pending_or_waiting(status),
-        "defaultContainer": get_default_container(pod),
-        "failingContainers": [entry.get("name") for entry in list_container_statuses(status) if _is_failing(entry)],
+        "isFailing": bool(failing),
+        "logContainer": next(iter(failing + initializing), None) or get_default_container(pod),
     }
-
-
-def _is_failing(container_status: JsonObject) -> bool:
-    state = container_status.get("state") or {}
-    is_held_back = (state.get("waiting") or {}).get("reason") not in ORDINARY_WAITS
-    return is_held_back or bool((state.get("terminated") or {}).get("exitCode"))
 
 
 def _omit_zeros(amounts: dict[str, int]) -> dict[str, int]:

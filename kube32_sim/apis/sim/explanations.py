@@ -91,6 +91,7 @@ def _build_status_schema() -> JsonObject:
             ),
             "containers": describe_sim_ref_array("ExplainedContainer", "What decides the behavior of each container."),
             "nodesLeftOut": describe_integer("Number of nodes omitted from the list."),
+            "previewCommand": describe_string("For a pending pod, the `preview` command that looks for a fix."),
             "notes": describe_string_array("Additional notes, such as gaps in the recorded history."),
             "kubectl": describe_string(
                 "How the commands in the problems, hints and notes begin, if there are any. A client that knows its "
@@ -107,7 +108,8 @@ def build_definitions() -> dict[str, JsonObject]:
     )
     other = describe_sim_ref(
         "ExplainedObject",
-        "A Pod, Deployment, ReplicaSet, StatefulSet, DaemonSet, Job, Service, Node, Device or FirmwareRollout.",
+        "A Pod, Deployment, ReplicaSet, StatefulSet, DaemonSet, Job, CronJob, Service, Node, Device or "
+        "FirmwareRollout.",
     )
     state = {
         **_IDENTITY,

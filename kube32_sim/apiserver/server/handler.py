@@ -19,6 +19,7 @@ from kube32_sim.apimachinery.redaction import is_sensitive_path
 from kube32_sim.apimachinery.remote_command import RemoteCommands
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apimachinery.util.caches import memoize_short_strings
+from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apimachinery.util.metrics import stopwatch
 from kube32_sim.apimachinery.warning_log import WarningLog
 from kube32_sim.apiserver.authentication import impersonation
@@ -140,6 +141,8 @@ class ApiHandler:
         With `plain_errors`, an error that has a plain form is sent in that form.
         """
         self._registry = registry
+        # Unlike all UIDs, this ignores the seed. Replicas that share a store must not look like different clusters.
+        self._cluster_id = "" if registry.store.is_optimistic else IdGenerator().generate_uid()
         self.plain_errors = plain_errors
         self.authenticator = authenticator
         self._non_resource_router = NonResourceRouter(registry, non_resource_handler, request_filter)
@@ -223,7 +226,7 @@ class ApiHandler:
         holder.info = info
         if info.kind == "other" and is_ui_path(path):
             self.authenticator.check_origin(request)
-            return serve_file(request, path)
+            return serve_file(request, path, self._cluster_id)
         is_public = info.kind in ("health", "version")
         if cast("Connection", request.protocol).is_from_other_user and not is_public:
             raise _build_denial_error(OTHER_USER_DENIAL, info, attributes)

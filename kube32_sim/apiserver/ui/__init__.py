@@ -58,10 +58,15 @@ def is_ui_path(path: str) -> bool:
     return path.startswith(ROOT) and path[len(ROOT) : len(ROOT) + 1] in ("", "/")
 
 
-def serve_file(request: web.BaseRequest, path: str) -> web.Response:
-    """Serve a path under /ui, raising a 405 for methods other than GET and HEAD."""
+def serve_file(request: web.BaseRequest, path: str, cluster_id: str) -> web.Response:
+    """Serve a path under /ui, raising a 405 for methods other than GET and HEAD.
+
+    The page polls for `cluster_id`, to learn that the server answers, and whether another has taken its place.
+    """
     if request.method not in ("GET", "HEAD"):
         raise method_not_allowed()
+    if path == f"{ROOT}/cluster-id":
+        return web.Response(text=cluster_id, headers={"Cache-Control": "no-store"})
     if path == ROOT:
         query = request.rel_url.raw_query_string
         location = f"ui/?{query}" if query else "ui/"  # relative, to work behind a proxy

@@ -1,25 +1,22 @@
-// The forms for a token, and for the namespace of a user who may not list the whole cluster.
+// The form for a token, and what the user lacks permission for.
 
 import { $, setText } from "./dom.js";
+import { startAfresh } from "./location.js";
 
-/** `watches` are those of nodes, pods and Events. Calls onToken() when the user has signed in or out. */
+/** `watches` are those of nodes, pods and Events. */
 export class Access {
-  constructor(api, page, watches, onToken) {
+  constructor(api, watches) {
     this.api = api;
     this.watches = watches;
-    const signIn = (token) => {
-      api.setToken(token);
-      onToken();
-    };
     $("token-form").addEventListener("submit", (event) => {
       event.preventDefault();
-      signIn($("token").value.trim());
-      $("token").value = "";
+      api.setToken($("token").value.trim());
+      startAfresh();
     });
-    $("forget").addEventListener("click", () => signIn(""));
-    $("namespace-form").addEventListener("submit", (event) => {
-      event.preventDefault();
-      page.update({ namespace: $("namespace").value.trim() });
+    $("forget").addEventListener("click", () => {
+      sessionStorage.clear();
+      history.replaceState(null, "", location.pathname); // The query names objects.
+      startAfresh();
     });
   }
 
@@ -29,19 +26,18 @@ export class Access {
   }
 
   draw() {
-    const { token, namespace } = this.api;
+    const { token } = this.api;
     const denied = this.listRequired().filter((watch) => watch.status === "denied");
     const isRejected = denied.some((watch) => watch.error.code === 401);
     const needsNamespace = !isRejected && denied.some((watch) => watch.resource.namespaced);
     const isAccepted = !isRejected && this.watches.some((watch) => ["live", "denied"].includes(watch.status));
     const lines = new Set(denied.map((watch) => watch.error.message));
-    if (needsNamespace) lines.add(`Choose a namespace that you may read, or sign in with ${token ? "another" : "a"} token.`);
+    if (needsNamespace) lines.add(`Choose a namespace that you may read below, or sign in with ${token ? "another" : "a"} token.`);
     if (token && !denied.length) lines.add(isAccepted ? "Signed in with a token until this tab is closed." : "Checking the token…");
-    $("access").hidden = !denied.length && !token && !namespace;
+    $("access").hidden = !denied.length && !token;
     setText($("access-status"), [...lines].join("\n"));
     $("access-status").classList.toggle("error", isRejected);
     $("token-form").hidden = $("token-hint").hidden = !denied.length;
-    $("namespace-form").hidden = !needsNamespace && !namespace;
     $("forget").hidden = !token;
   }
 }

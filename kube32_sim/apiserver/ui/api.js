@@ -38,18 +38,18 @@ export function isRefusal(error) {
 
 /** Requests throw ApiError. One that was aborted never returns a result. */
 export class Api {
-  constructor() {
+  /** Lists are limited to `namespace`. Calls onNewCluster() if another cluster has taken the place of the first one. */
+  constructor(namespace, onNewCluster) {
+    Object.assign(this, { namespace, onNewCluster });
     this.token = sessionStorage.getItem(TOKEN_KEY) ?? "";
-    this.namespace = ""; // to which lists are limited
+    this.clusterId = null;
     this.groups = null; // the server's API groups, once they are known
     this.answers = true; // the outcome of the last probe
     this.pendingProbe = null;
   }
 
   setToken(token) {
-    this.token = token;
-    if (token) sessionStorage.setItem(TOKEN_KEY, token);
-    else sessionStorage.removeItem(TOKEN_KEY);
+    sessionStorage.setItem(TOKEN_KEY, token);
   }
 
   collectionPath({ api, plural, namespaced }, namespace = this.namespace) {
@@ -108,21 +108,29 @@ export class Api {
 
   /** Throw unless the server answers promptly. Any HTTP status will do. */
   async probe() {
-    const options = { cache: "no-store", credentials: "omit", priority: "high", signal: AbortSignal.timeout(PROBE_TIMEOUT_MS) };
-    this.pendingProbe ??= fetch(new URL("livez", BASE), options).then((response) => response.text()).then(() => true, () => false);
+    this.pendingProbe ??= this.checkClusterId().then(() => true, () => false);
     this.answers = await this.pendingProbe;
     this.pendingProbe = null;
     if (!this.answers) throw new ApiError(0, NO_ANSWER);
+  }
+
+  async checkClusterId() {
+    const options = { cache: "no-store", credentials: "omit", priority: "high", signal: AbortSignal.timeout(PROBE_TIMEOUT_MS) };
+    const response = await fetch(new URL("ui/cluster-id", BASE), options);
+    const id = await response.text();
+    if (!response.ok || id === (this.clusterId ??= id)) return;
+    this.onNewCluster();
+    await new Promise(() => {}); // Nothing that waits for the probe was meant for this cluster.
   }
 
   /**
    * Change the cluster, but only if the server has just answered. A request cannot be taken back, so one that waited
    * for a suspended server, or for a free connection, would take effect long after the user's click.
    */
-  async change(method, path, object, type) {
+  async change(method, path, object, options) {
     if (this.answers) await this.probe().catch(() => {});
     if (!this.answers) throw new ApiError(0, `Nothing was changed. ${NO_ANSWER}`);
-    return this.request(method, path, { body: JSON.stringify(object), type });
+    return this.request(method, path, { body: JSON.stringify(object), ...options });
   }
 }
 

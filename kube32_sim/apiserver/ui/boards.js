@@ -1,10 +1,11 @@
 // Node cards, for small clusters. Each card is created once and then updated in place.
 
 import { $, h, setText, set, sync } from "./dom.js";
-import { abnormalConditions, describeKind, sortByHealth } from "./health.js";
+import { abnormalConditions, describeKind } from "./health.js";
 import { drawHeartbeat } from "./heartbeats.js";
 import { compareNames } from "./kinds.js";
 import { objectLink } from "./location.js";
+import { Places } from "./places.js";
 import { RovingFocus } from "./roving.js";
 import { createFaultButtons, createScriptTag, drawBars, drawFaultButtons, drawPods } from "./widgets.js";
 
@@ -23,12 +24,12 @@ export class Boards {
     this.focus = new RovingFocus(this.list);
   }
 
-  /** Show the cards of the named nodes, problems first. Existing cards are updated only if `isDirty(name)`. */
+  /** Show the cards of the named nodes. Existing cards are updated only if `isDirty(name)`. */
   draw(names, isDirty) {
     const maxPods = names.length <= FEW_NODES ? MAX_PODS_ON_FEW_NODES : MAX_PODS;
     const resized = maxPods !== this.maxPods;
     this.maxPods = maxPods;
-    sync(this.list, sortByHealth(names, this.state.nodes), (name) => this.create(name), (element, name) => {
+    sync(this.list, names, (name) => this.create(name), (element, name) => {
       if (resized || isDirty(name) || !element.dataset.state) this.update(element.card);
     });
     this.focus.refresh();
@@ -49,9 +50,11 @@ export class Boards {
       buttons: createFaultButtons(this.api, name, { attributes: ROVING }),
       expanded: false,
     };
+    card.places = new Places(card.pods, () => this.drawPodList(card));
+    // The buttons come before everything that a fault adds to the card.
     const element = h("li", { class: "board", "aria-labelledby": title.id },
-      h("div", { class: "head" }, title, card.script, card.state),
-      card.heartbeat, card.bars, card.notes, card.pods, card.more, h("div", { class: "actions" }, ...card.buttons, card.kind));
+      h("div", { class: "head" }, title, card.script, card.kind), h("div", { class: "actions" }, ...card.buttons),
+      card.state, card.heartbeat, card.bars, card.notes, card.pods, card.more);
     card.element = element;
     element.card = card;
     return element;
@@ -72,15 +75,17 @@ export class Boards {
   }
 
   drawPodList(card) {
-    const pods = [...this.state.podsOnNode(card.name).values()].sort(comparePods);
-    const shown = card.expanded ? pods : pods.slice(0, this.maxPods);
-    drawPods(card.pods, shown, ROVING);
-    card.more.hidden = pods.length <= this.maxPods;
+    const byKey = this.state.podsOnNode(card.name);
+    const pods = [...byKey.values()].sort(comparePods).map(({ key }) => key);
+    const shown = card.places.arrange(card.expanded ? pods : pods.slice(0, this.maxPods), (key) => byKey.has(key));
+    drawPods(card.pods, shown.map((key) => byKey.get(key)), ROVING);
+    card.more.hidden = pods.length <= (card.expanded ? this.maxPods : shown.length);
     setText(card.more, card.expanded ? "Show fewer" : `Show ${pods.length - shown.length} more`);
   }
 
   togglePodList(card) {
     card.expanded = !card.expanded;
+    card.places.release();
     this.drawPodList(card);
     this.focus.refresh();
   }

@@ -8,8 +8,6 @@ import { KINDS, formatRef, objectPath, parseRef } from "./kinds.js";
 import { applyNodeState, podRecord } from "./objects.js";
 import { patchChildren } from "./patch.js";
 import { Poller } from "./poller.js";
-import { rolloutProgress } from "./rollouts.js";
-import { loadEndpoints, summarizeService } from "./services.js";
 import { renderStatus } from "./status-tab.js";
 import { emptyNote, renderEvents, renderLogs, renderYaml } from "./tabs.js";
 import { renderWhy } from "./why-tab.js";
@@ -17,16 +15,16 @@ import { renderWhy } from "./why-tab.js";
 const POLL_INTERVAL_MS = 1500;
 
 /**
- * Each tab's `render({api, state, clock, ref, object, pods, endpoints, signal})` returns its elements. `pods` are the
- * records of the pods that belong to the object, or null, and `endpoints` are those of a Service's endpoints, or null. `object`
- * is null if it was deleted, which only the tabs that show history accept. A tab is not offered for the kind that it `omits`.
+ * Each tab's `render({api, state, clock, ref, object, pods, signal})` returns its elements. `pods` are the
+ * records of the pods that belong to the object, or null. `object` is null if it was deleted, which only the tabs that show
+ * history accept. A tab is not offered for the kind that it `omits`.
  */
 const TABS = new Map([
   ["status", { title: "Status", render: renderStatus }],
   ["events", { title: "Events", render: renderEvents, showsHistory: true }],
   ["logs", { title: "Logs", render: renderLogs, omits: "FirmwareRollout" }],
   ["yaml", { title: "YAML", render: renderYaml }],
-  ["why", { title: "Why", render: renderWhy, showsHistory: true, omits: "FirmwareRollout" }],
+  ["why", { title: "Why", render: renderWhy, showsHistory: true }],
 ]);
 
 function listTabs(ref) {
@@ -109,6 +107,7 @@ export class Details {
     }
     setText($("details-kind"), this.ref.namespace ? `${this.ref.kind} in ${this.ref.namespace}` : this.ref.kind);
     setText($("details-title"), this.ref.name);
+    set($("details-title"), "title", this.ref.name); // A long name is cut off.
     setText($("details-state"), "");
     $("log-previous").checked = false;
     sync($("log-source"), []);
@@ -123,33 +122,40 @@ export class Details {
     let content;
     try {
       object = await api.find(objectPath(ref), { query: { simSummary: true }, signal });
-      const endpoints = object && ref.kind === "Service" ? await loadEndpoints(api, state, ref, signal) : null;
-      this.drawState(object, endpoints);
+      this.drawState(object);
       if (object || tab.showsHistory) {
-        const pods = await this.listPods(object, endpoints, signal);
+        const pods = await this.listPods(object, signal);
         signal.throwIfAborted();
-        content = await tab.render({ api, state, clock, ref, object, pods, endpoints, signal });
+        content = await tab.render({ api, state, clock, ref, object, pods, signal });
       } else {
+        $("log-controls").hidden = true;
         content = [emptyNote(`This ${ref.kind} does not exist. If it was deleted, see Events and Why.`)];
       }
     } catch (error) {
       if (!error.code) throw error; // Any answer of the server replaces the old content.
-      if (object === undefined) setText($("details-state"), "");
+      if (object === undefined) {
+        setText($("details-state"), "");
+        $("log-controls").hidden = true;
+      }
       content = [h("p", { class: "error" }, error.explain())];
     }
     if (!signal.aborted) this.drawBody(content);
   }
 
   /** Return the records of the object's pods, or null if the user may not list them. */
-  async listPods(object, endpoints, signal) {
+  async listPods(object, signal) {
     const { kind, namespace, name } = this.ref;
     if (!object || kind === "FirmwareRollout") return [];
     if (kind === "Pod") return [podRecord(object)];
     const pods = this.state.hasPodsOf(namespace) ? [...this.state.pods.values()] : await this.requestPods(signal);
-    const endpointNames = new Set(endpoints?.map(({ pod }) => pod?.name));
+    const endpointNames = new Set(object.summary?.endpoints?.map(({ pod }) => pod));
     const belongs = (pod) => {
       if (kind === "Node") return pod.node === name;
-      if (endpoints) return pod.namespace === namespace && endpointNames.has(pod.name);
+      if (pod.namespace !== namespace) return false;
+      if (kind === "Service") return endpointNames.has(pod.name);
+      if (kind === "ReplicaSet") return pod.controller?.uid === object.metadata.uid;
+      // A CronJob names each Job after itself and the minute of the run.
+      if (kind === "CronJob") return pod.owner?.kind === "Job" && pod.owner.name.replace(/-\d{8,}$/, "") === name;
       return pod.owner && formatRef(pod.owner) === this.selected;
     };
     return pods && pods.filter(belongs).sort(comparePods);
@@ -168,28 +174,27 @@ export class Details {
     }
   }
 
-  drawState(object, endpoints) {
-    const { tone, text } = this.summarize(object, endpoints);
+  drawState(object) {
+    const { tone, text } = this.summarize(object);
     set($("details-state"), "data-tone", tone);
     setText($("details-state"), text);
   }
 
-  summarize(object, endpoints) {
+  summarize(object) {
     if (!object) return { tone: "done", text: "Not found" };
     if (this.ref.kind === "Node") {
       const health = this.state.nodes.get(this.ref.name)?.health;
       return { tone: health?.state ?? "done", text: health?.text ?? "" };
     }
-    if (this.ref.kind === "Service") {
-      const { tone, text, amount } = summarizeService(object, endpoints);
-      return { tone, text: text || amount };
+    if (object.summary?.verdict) {
+      const { tone, headline, text } = object.summary.verdict;
+      return { tone, text: [text, headline].filter(Boolean).join(" · ") };
     }
     if (this.ref.kind === "FirmwareRollout") return summarizeFirmwareRollout(object);
     if (this.ref.kind === "Device") {
       const { tone, text, amount } = summarizeDevice(object, this.state);
       return { tone, text: `${amount} · ${text}` };
     }
-    if (this.ref.kind !== "Pod") return rolloutProgress(this.ref.kind, object, this.state.findPodProblems().get(this.selected));
     const pod = applyNodeState(podRecord(object), this.state.nodes.get(object.spec?.nodeName));
     if (pod.tone === "unknown") return { tone: "bad", text: `${pod.shown}; its node is unreachable` };
     return { tone: pod.tone, text: `${pod.shown}, ${pod.ready} ready` };

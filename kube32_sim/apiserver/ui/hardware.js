@@ -21,8 +21,9 @@ function createList(api, id, kind, summarize) {
 }
 
 /** Return the fields of a Device's row in a `PolledList`. */
-export function summarizeDevice({ spec = {}, status = {} }, state) {
+export function summarizeDevice({ metadata, spec = {}, status = {} }, state) {
   const { phase = "Pending", nodeName, message } = status;
+  if (metadata.deletionTimestamp) return { tone: "waiting", amount: phase, text: "Being deleted" };
   // The phase does not change when the Device's board fails.
   if (state.nodes.get(nodeName)?.unreachable) {
     const text = `${spec.driver} on unreachable node ${nodeName}`;
@@ -35,8 +36,10 @@ export function summarizeDevice({ spec = {}, status = {} }, state) {
 }
 
 /** Return the fields of a FirmwareRollout's row in a `PolledList`. */
-export function summarizeFirmwareRollout({ status = {} }) {
+export function summarizeFirmwareRollout({ metadata, status = {} }) {
   const { phase = "Pending", updatedNodes: done = 0, totalNodes: total = 0, version, message } = status;
+  const counts = { done, total, amount: `${done}/${total} boards updated` };
+  if (metadata.deletionTimestamp) return { ...counts, tone: "waiting", text: "Being deleted" };
   const text = [version, message ? `${phase}: ${message}` : phase].filter(Boolean).join(" · ");
-  return { tone: ROLLOUT_TONES[phase] ?? "waiting", done, total, amount: `${done}/${total} boards updated`, text };
+  return { ...counts, tone: ROLLOUT_TONES[phase] ?? "waiting", text };
 }

@@ -10,19 +10,20 @@ export function pluralize(count, noun) {
   return `${count} ${noun}${count === 1 ? "" : "s"}`;
 }
 
-/** Return {state, text}. The state is "bad" (not ready), "degraded" (ready, but with a problem) or "good". */
+/** Return {state, text, failing}. The state is "bad" (not ready), "degraded" or "good", and `failing` counts pods. */
 export function nodeHealth(node, pods) {
   const ready = node.ready === "True";
   const problems = [];
+  const failing = [...pods].filter((pod) => pod.tone === "bad").length;
   const [faultKind] = node.fault.split(":");
   const outage = OUTAGES.get(faultKind);
   if (node.fault) problems.push(outage?.toLowerCase() ?? node.fault);
   if (ready && !outage && node.forecast?.late) problems.push("heartbeat late");
+  if (node.deleting) problems.push("being deleted");
   if (node.cordoned) problems.push("cordoned");
   if (ready) {
     const describe = ({ type, reason }) => (type === "FirmwareUpdate" ? `updating firmware (${reason})` : type);
     problems.push(...abnormalConditions(node).map(describe));
-    const failing = [...pods].filter((pod) => pod.tone === "bad").length;
     if (failing) problems.push(`${pluralize(failing, "pod")} failing`);
   }
   // The Ready condition stays True until the node controller notices the missing heartbeats.
@@ -31,18 +32,21 @@ export function nodeHealth(node, pods) {
     ? [outage, "not yet detected", ...problems.slice(1)]
     : [READY[node.ready] ?? node.ready, ...problems];
   const readyState = problems.length ? "degraded" : "good";
-  return { state: ready ? readyState : "bad", text: words.join(", ") };
+  return { state: ready ? readyState : "bad", text: words.join(", "), failing };
 }
 
-/** A node with a fault counts even while it is connected, so that a flapping node keeps its place in a list. */
-export function isFailing(node) {
-  return Boolean(node.fault || node.forecast?.late) || node.health.state === "bad";
-}
-
-/** Return the names of nodes with the failing ones first, and then those with other problems. */
+/** Return the names of nodes, worst first. */
 export function sortByHealth(names, nodes) {
-  const rank = (name) => (isFailing(nodes.get(name)) ? 0 : 1 + Number(nodes.get(name).health.state === "good"));
-  return names.toSorted((a, b) => rank(a) - rank(b));
+  const rank = ({ health, forecast, fault }) => [
+    health.state === "bad" && forecast?.deadlines?.length, // It is about to lose its pods.
+    health.state === "bad",
+    fault || forecast?.late, // A flapping node counts even while it is connected.
+    health.failing,
+    health.state === "degraded",
+    true,
+  ].findIndex(Boolean);
+  const ranks = new Map(names.map((name) => [name, rank(nodes.get(name))]));
+  return names.toSorted((a, b) => ranks.get(a) - ranks.get(b));
 }
 
 /** Describe a node as in "esp32-s3 · control plane". */

@@ -5,9 +5,12 @@ export const KINDS = new Map([
   ["Pod", { api: "api/v1", plural: "pods", namespaced: true }],
   ["Service", { api: "api/v1", plural: "services", namespaced: true }],
   ["Deployment", { api: "apis/apps/v1", plural: "deployments", namespaced: true }],
+  // The list leaves out those of Deployments, of which there may be ten for each.
+  ["ReplicaSet", { api: "apis/apps/v1", plural: "replicasets", namespaced: true, query: { labelSelector: "!pod-template-hash" } }],
   ["StatefulSet", { api: "apis/apps/v1", plural: "statefulsets", namespaced: true }],
   ["DaemonSet", { api: "apis/apps/v1", plural: "daemonsets", namespaced: true }],
   ["Job", { api: "apis/batch/v1", plural: "jobs", namespaced: true }],
+  ["CronJob", { api: "apis/batch/v1", plural: "cronjobs", namespaced: true }],
   ["Device", { api: "apis/kube32.io/v1", plural: "devices", namespaced: true }],
   ["FirmwareRollout", { api: "apis/kube32.io/v1", plural: "firmwarerollouts", namespaced: false }],
 ]);

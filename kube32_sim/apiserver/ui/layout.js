@@ -1,7 +1,6 @@
 // The layout of a narrow window, which has one column: problems and workloads come before the list of all nodes.
 
 import { $ } from "./dom.js";
-import { compareNames } from "./kinds.js";
 import { NodeProblems } from "./node-problems.js";
 
 const NARROW = matchMedia("(max-width: 60rem)"); // as in the style sheets
@@ -10,7 +9,7 @@ const NARROW = matchMedia("(max-width: 60rem)"); // as in the style sheets
 export class Layout {
   constructor(state, clock, onChange) {
     this.state = state;
-    this.problems = new NodeProblems($("top-problems"), clock, "among the nodes below");
+    this.problems = new NodeProblems($("top-problems"), state, clock, "among the nodes below");
     this.placePanels();
     NARROW.addEventListener("change", () => {
       this.placePanels();
@@ -28,6 +27,6 @@ export class Layout {
 
   drawProblems() {
     const nodes = NARROW.matches ? [...this.state.nodes.values()].filter((node) => node.health.state !== "good") : [];
-    this.problems.draw(nodes.sort((a, b) => compareNames(a.name, b.name)));
+    this.problems.draw(nodes);
   }
 }

@@ -13,10 +13,7 @@ let settings = readSettings();
 export class PageLocation {
   constructor(onChange) {
     this.onChange = onChange;
-    addEventListener("popstate", () => {
-      const { filter, view, color } = settings;
-      this.apply({ ...readSettings(), filter, view, color }, "replaceState");
-    });
+    addEventListener("popstate", () => this.apply(readSettings(), "replaceState"));
     document.addEventListener("click", (event) => {
       const link = event.target.closest(LINKS);
       if (!link || event.ctrlKey || event.metaKey || event.shiftKey) return; // these open a new tab or window
@@ -44,6 +41,16 @@ export class PageLocation {
   }
 }
 
+/**
+ * Forget everything about the cluster, because the user, the namespace or the server is another one.
+ * Only a reload is sure to leave nothing behind, and it also fetches the page that suits a new server's version.
+ */
+export function startAfresh() {
+  document.body.hidden = true; // The server may be slow to answer.
+  document.title = "kube32-sim";
+  location.reload();
+}
+
 function readSettings() {
   const query = new URLSearchParams(location.search);
   const read = Object.fromEntries(Object.entries(DEFAULTS).map(([name, fallback]) => [name, query.get(name) ?? fallback]));
@@ -51,9 +58,9 @@ function readSettings() {
   return /^[a-z\d-]*$/.test(read.namespace) ? read : { ...read, namespace: "" };
 }
 
-/** Return the settings that a link changes. */
+/** Return the settings that a link changes. A total counts the whole cluster, so it clears the filter. */
 function readChanges({ dataset }) {
-  return dataset.only ? { only: dataset.only } : { selected: dataset.ref, tab: dataset.tab ?? DEFAULTS.tab };
+  return dataset.only ? { only: dataset.only, filter: "" } : { selected: dataset.ref, tab: dataset.tab ?? DEFAULTS.tab };
 }
 
 /** Point a link to where a click leads, so that it keeps the other settings if it is copied or opened in a new tab. */

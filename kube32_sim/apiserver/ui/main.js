@@ -11,29 +11,31 @@ import { Heartbeats, drawTimers } from "./heartbeats.js";
 import { Hints } from "./hints.js";
 import { EVENTS, KINDS } from "./kinds.js";
 import { Layout } from "./layout.js";
-import { PageLocation, markSelected } from "./location.js";
+import { PageLocation, markSelected, startAfresh } from "./location.js";
+import { setUpNamespaces } from "./namespaces.js";
 import { Nodes } from "./nodes.js";
 import { Panels } from "./panels.js";
+import { followInput, isInUse } from "./places.js";
 import { Poller } from "./poller.js";
 import { Preview } from "./preview.js";
-import { createServiceList } from "./services.js";
 import { State } from "./state.js";
 import { setUpTheme } from "./theme.js";
+import { createServiceList, createWorkloadList } from "./verdicts.js";
 import { Watch } from "./watch.js";
-import { createWorkloadList } from "./workloads.js";
 
 setUpTheme();
 ignoreStrayDoubleClicks();
-const api = new Api();
+followInput();
+const page = new PageLocation(onNavigate);
+const api = new Api(page.settings.namespace, startAfresh);
 const clock = new Clock(api, onTime, pollSoon);
 const dirty = { all: false, settings: false, waiting: false, events: false, nodes: new Set() };
 const state = new State(onChange);
-const page = new PageLocation(onNavigate);
-const nodes = new Nodes(state, api, page, clock);
+const nodes = new Nodes(state, api, page, clock, () => onRedraw("settings"));
 const details = new Details(state, api, page, clock);
 const heartbeats = new Heartbeats(state, api, clock);
 const devices = createDeviceList(state, api);
-const lists = [devices, createFirmwareList(api), createWorkloadList(state, api), createServiceList(state, api, devices)];
+const lists = [devices, createFirmwareList(api), createWorkloadList(api), createServiceList(api, devices)];
 const panels = new Panels(state, clock);
 const layout = new Layout(state, clock, onNavigate);
 const hints = new Hints(api);
@@ -52,10 +54,10 @@ const eventWatch = new Watch(api, EVENTS, {
   event: (type, object) => state.eventEvent(type, object),
 });
 const watches = [nodeWatch, podWatch, eventWatch];
-const access = new Access(api, page, watches, forgetAll);
+const access = new Access(api, watches);
 const server = new Poller("server", () => api.probe(), 0);
 const freshness = new Freshness(server, () => access.listRequired());
-freshness.add($("cluster"), [nodeWatch, podWatch, heartbeats.poller, clock.poller]);
+freshness.add($("cluster"), [nodeWatch, podWatch, heartbeats.poller, clock.poller, setUpNamespaces(api, page)]);
 freshness.add($("waiting").closest("section"), [podWatch, hints.poller]);
 freshness.add($("details"), [details.poller, nodeWatch, podWatch]);
 freshness.add($("activity"), [eventWatch]);
@@ -79,15 +81,16 @@ function onTime(now) {
   nodes.map.drawCaption();
 }
 
+function onRedraw(part) {
+  dirty[part] = true;
+  frame ||= requestAnimationFrame(draw);
+}
+
 function onNavigate() {
-  if (api.namespace !== page.settings.namespace) {
-    api.namespace = $("namespace").value = page.settings.namespace;
-    forgetAll();
-  }
+  if (api.namespace !== page.settings.namespace) startAfresh();
   nodes.drawControls();
   details.navigate();
-  dirty.settings = true;
-  frame ||= requestAnimationFrame(draw);
+  onRedraw("settings");
 }
 
 function draw() {
@@ -105,9 +108,12 @@ function draw() {
     panels.drawPending();
     hints.update([...state.waiting.values()]);
   }
-  if (dirty.all || dirty.events) panels.drawEvents();
+  // New Events push the others down, so they wait while the pointer is busy among them.
+  const eventsWait = isInUse() && $("events").matches(":hover");
+  if ((dirty.all || dirty.events) && !eventsWait) panels.drawEvents();
+  dirty.events = (dirty.all || dirty.events) && eventsWait;
   if (dirty.all || dirty.settings || dirty.waiting || dirty.nodes.size) panels.drawTotals();
-  dirty.all = dirty.settings = dirty.waiting = dirty.events = false;
+  dirty.all = dirty.settings = dirty.waiting = false;
   dirty.nodes.clear();
   freshness.draw();
   access.draw();
@@ -127,7 +133,7 @@ function onStatus(poller) {
 }
 
 function pollSoon() {
-  for (const poller of polled) if (poller !== hints.poller) poller.invalidate();
+  for (const poller of polled) if (poller !== hints.poller && poller !== clock.poller) poller.invalidate();
 }
 
 function reset(pollers) {
@@ -135,16 +141,9 @@ function reset(pollers) {
   for (const poller of pollers) poller.reset();
 }
 
-/** Start afresh, because another user or namespace has other objects. */
-function forgetAll() {
-  state.reset();
-  for (const list of lists) list.clear();
-  reset([...watches, ...polled]);
-  tick();
-}
-
 function tick() {
   if (freshness.paused) return;
+  if (dirty.events) onRedraw("events");
   for (const poller of server.status === "stale" ? [server] : freshness.pollers) poller.tick();
 }
 
@@ -179,6 +178,8 @@ function followVisibility() {
 }
 
 document.addEventListener("visibilitychange", followVisibility);
+// A page that the browser has kept for its Back button may be that of a user who has signed out since.
+addEventListener("pageshow", ({ persisted }) => persisted && startAfresh());
 setInterval(tick, 1000);
 onNavigate();
 followVisibility();

@@ -1,4 +1,4 @@
-// The compact map, for large clusters: one cell per node, problems first, scaled to fit the window.
+// The compact map, for large clusters: one cell per node, scaled to fit the window.
 
 import { $, h, setText, set, sync } from "./dom.js";
 import { nodeUsage, pluralize } from "./health.js";
@@ -7,7 +7,6 @@ import { objectLink } from "./location.js";
 import { NodeProblems } from "./node-problems.js";
 import { RovingFocus } from "./roving.js";
 
-const STATE_ORDER = ["bad", "degraded", "good"];
 const USAGE_STEPS = [25, 50, 75, 90]; // percent
 const PROBLEM_SHADES = [["bad", "Not ready"], ["degraded", "Degraded"]];
 const LEGENDS = {
@@ -31,7 +30,7 @@ export class NodeMap {
     this.color = "state";
     this.grid = $("map");
     this.gridFocus = new RovingFocus(this.grid);
-    this.problems = new NodeProblems($("node-problems"), clock, "marked on the map");
+    this.problems = new NodeProblems($("node-problems"), state, clock, "marked on the map");
     for (const type of ["pointerover", "focusin"]) {
       this.grid.addEventListener(type, (event) => {
         this.pointed = event.target.closest("a") ?? this.pointed;
@@ -46,15 +45,13 @@ export class NodeMap {
   draw(names, isDirty, color) {
     const recolor = color !== this.color;
     this.color = color;
-    const nodes = names.map((name) => this.state.nodes.get(name));
-    const ordered = STATE_ORDER.flatMap((state) => nodes.filter((node) => node.health.state === state));
     const countBefore = this.grid.childElementCount;
     const counts = new Map();
-    sync(this.grid, ordered.map((node) => node.name), createCell, (cell, name) => {
+    sync(this.grid, names, createCell, (cell, name) => {
       if (recolor || isDirty(name) || !cell.shade) this.updateCell(cell, this.state.nodes.get(name));
       counts.set(cell.shade, (counts.get(cell.shade) ?? 0) + 1);
     });
-    this.problems.draw(ordered.filter((node) => node.health.state !== "good" || node.scripted));
+    this.problems.draw(names.map((name) => this.state.nodes.get(name)).filter((node) => node.health.state !== "good" || node.scripted));
     this.drawLegend(counts);
     this.drawCaption();
     this.gridFocus.refresh();

@@ -1,7 +1,9 @@
 // A short list of the nodes that need attention, above the map or at the top of a narrow page.
 
 import { h, setText, set, sync } from "./dom.js";
+import { sortByHealth } from "./health.js";
 import { drawHeartbeat } from "./heartbeats.js";
+import { compareNames } from "./kinds.js";
 import { objectLink } from "./location.js";
 import { RovingFocus } from "./roving.js";
 import { createScriptTag } from "./widgets.js";
@@ -10,17 +12,16 @@ const MAX_LISTED = 6;
 
 /** Fills `list`. The element after it counts the nodes that are left out, followed by `whereElse`. */
 export class NodeProblems {
-  constructor(list, clock, whereElse) {
-    Object.assign(this, { list, clock, whereElse });
+  constructor(list, state, clock, whereElse) {
+    Object.assign(this, { list, state, clock, whereElse });
     this.focus = new RovingFocus(list);
   }
 
-  /** List the first of the node records, beginning with those that have a countdown. */
+  /** List the worst of the node records. */
   draw(nodes) {
-    const rank = (node) => Number(!node.forecast?.deadlines?.length);
-    const listed = new Map(nodes.toSorted((a, b) => rank(a) - rank(b)).slice(0, MAX_LISTED).map((node) => [node.name, node]));
-    sync(this.list, [...listed.keys()], createItem, (item, name) => {
-      const node = listed.get(name);
+    const listed = sortByHealth(nodes.map(({ name }) => name).sort(compareNames), this.state.nodes).slice(0, MAX_LISTED);
+    sync(this.list, listed, createItem, (item, name) => {
+      const node = this.state.nodes.get(name);
       const [head, badge, heartbeat] = item.children;
       head.lastElementChild.hidden = !node.scripted;
       set(item, "data-state", node.health.state);
@@ -29,8 +30,8 @@ export class NodeProblems {
     });
     this.focus.refresh();
     const more = this.list.nextElementSibling;
-    more.hidden = nodes.length === listed.size;
-    setText(more, `and ${nodes.length - listed.size} more, ${this.whereElse}`);
+    more.hidden = nodes.length === listed.length;
+    setText(more, `and ${nodes.length - listed.length} more, ${this.whereElse}`);
   }
 }
 

@@ -2,9 +2,10 @@
 
 import { Boards, comparePods } from "./boards.js";
 import { $, setText } from "./dom.js";
-import { abnormalConditions, describeKind, pluralize } from "./health.js";
+import { abnormalConditions, describeKind, pluralize, sortByHealth } from "./health.js";
 import { compareNames } from "./kinds.js";
 import { NodeMap } from "./map.js";
+import { Places } from "./places.js";
 import { RovingFocus } from "./roving.js";
 import { Tiles } from "./tiles.js";
 import { drawPods } from "./widgets.js";
@@ -22,8 +23,9 @@ const POD_FILTERS = new Map([
 ]);
 const CONTROLS = ["filter", "only", "view", "color"];
 
+/** Calls redraw() when it needs to be drawn although no object has changed. */
 export class Nodes {
-  constructor(state, api, page, clock) {
+  constructor(state, api, page, clock, redraw) {
     this.state = state;
     this.page = page;
     this.boards = new Boards(state, api, clock);
@@ -31,6 +33,9 @@ export class Nodes {
     this.map = new NodeMap(state, clock);
     this.podFocus = new RovingFocus($("pod-list"));
     this.sortedNames = [];
+    this.places = new Places($("nodes"), redraw);
+    this.chosen = ""; // the values of the controls at the last draw
+    this.view = "";
     for (const id of CONTROLS) {
       for (const type of ["input", "change"]) $(id).addEventListener(type, () => this.onInput(id));
     }
@@ -55,12 +60,22 @@ export class Nodes {
 
   /** Show the nodes or pods that match the filter. Nodes that are already shown are updated only if `isDirty(name)`. */
   draw(isDirty) {
-    const words = $("filter").value.toLowerCase().split(/\s+/).filter(Boolean);
-    const { only } = this;
-    if (this.state.denied.has("nodes")) $("only").value = only;
-    const names = this.showsPods ? [] : this.sortedNames.filter((name) => this.matches(this.state.nodes.get(name), words, only));
-    const pods = this.showsPods ? this.listPods(words, only) : [];
-    const view = chooseView(names.length);
+    const words = $("filter").value.toLowerCase().replace(/\bnot\s+ready\b/g, "notready").split(/\s+/).filter(Boolean);
+    const { only, showsPods, state } = this;
+    if (state.denied.has("nodes")) $("only").value = only;
+    const chosen = CONTROLS.map((id) => $(id).value).join();
+    if (chosen !== this.chosen) {
+      this.places.release();
+      this.view = "";
+    }
+    this.chosen = chosen;
+    const matches = showsPods ? this.listPods(words, only) : this.listNodes(words, only);
+    // A node that no longer matches stays as well, or else its neighbor's buttons would take the place of its own.
+    const all = showsPods ? state.pods : state.nodes;
+    const shown = this.places.arrange(showsPods ? matches.slice(0, MAX_PODS) : matches, (key) => all.has(key));
+    const names = showsPods ? [] : shown;
+    const keepsCards = this.view === "cards" && this.places.isHeld && names.length <= MAX_TILES;
+    const view = (this.view = keepsCards ? "cards" : chooseView(names.length));
     setText($("boards-title"), this.showsPods ? "Pods" : "Nodes");
     setText($("scope"), describeScope(this.state));
     for (const option of $("only").options) option.disabled = this.state.denied.has("nodes") && !POD_FILTERS.has(option.value);
@@ -70,9 +85,8 @@ export class Nodes {
     this.boards.draw(view === "cards" ? names : [], isDirty);
     this.tiles.draw(view === "tiles" ? names : [], isDirty);
     this.map.draw(view === "map" ? names : [], isDirty, $("color").value);
-    this.drawPodList(pods);
-    if (this.showsPods) this.drawCount("pod", pods.length, this.state.pods.size);
-    else this.drawCount("node", names.length, this.state.nodes.size);
+    this.drawPodList(showsPods ? shown : [], showsPods ? matches.length - shown.length : 0);
+    this.drawCount(showsPods ? "pod" : "node", matches.length, all.size);
   }
 
   /** Return what to show. A user who may not list nodes sees pods instead. */
@@ -85,22 +99,26 @@ export class Nodes {
     return POD_FILTERS.has(this.only);
   }
 
-  listPods(words, only) {
-    const pods = [...this.state.pods.values()].filter(POD_FILTERS.get(only));
-    return pods.filter((pod) => includesAll([pod.node, ...describePod(pod)], words)).sort(comparePods);
+  listNodes(words, only) {
+    return sortByHealth(this.sortedNames.filter((name) => this.matches(this.state.nodes.get(name), words, only)), this.state.nodes);
   }
 
-  drawPodList(pods) {
-    drawPods($("pod-list"), pods.slice(0, MAX_PODS), { tabindex: "-1" });
+  listPods(words, only) {
+    const matches = (pod) => matchesAll(words, [pod.node, ...describePod(pod)], pod.tone === "good");
+    return [...this.state.pods.values()].filter(POD_FILTERS.get(only)).filter(matches).sort(comparePods).map(({ key }) => key);
+  }
+
+  drawPodList(keys, omitted) {
+    drawPods($("pod-list"), keys.map((key) => this.state.pods.get(key)), { tabindex: "-1" });
     this.podFocus.refresh();
-    setText($("more-pods"), pods.length > MAX_PODS ? `and ${pods.length - MAX_PODS} more` : "");
+    setText($("more-pods"), omitted > 0 ? `and ${omitted} more` : "");
   }
 
   drawCount(noun, shown, all) {
     const synced = this.state.synced.has(`${noun}s`);
     const label = shown === all ? pluralize(all, noun) : `${shown} of ${pluralize(all, noun)}`;
     setText($("shown"), synced ? label : "");
-    $("no-boards").hidden = shown > 0 || !synced;
+    $("no-boards").hidden = this.places.keys.length > 0 || !synced;
     const place = noun === "pod" && this.state.namespace ? "namespace" : "cluster";
     setText($("no-boards"), all ? `No ${noun}s match the filter.` : `The ${place} has no ${noun}s.`);
   }
@@ -111,18 +129,18 @@ export class Nodes {
     if (only === "unready" && node.ready === "True") return false;
     if (only === "scripts" && !node.scripted) return false;
     if (only === "pods" && pods.size === 0) return false;
-    return !words.length || includesAll([...describeNode(node), ...[...pods.values()].flatMap(describePod)], words);
+    return !words.length || matchesAll(words, [...describeNode(node), ...[...pods.values()].flatMap(describePod)], node.ready === "True");
   }
 }
 
 /** Return the texts in which the filter searches: what the page shows about a node, and what kubectl does. */
 function describeNode(node) {
   const conditions = abnormalConditions(node).map(({ type, value }) => `${type}=${value}`);
-  return [node.name, node.words, describeKind(node), node.health.text, ...node.columns, ...conditions, ...node.taints, node.scripted ? "script" : ""];
+  return [node.name, ...node.labels, describeKind(node), node.health.text, ...node.columns, ...conditions, ...node.taints, node.scripted ? "script" : ""];
 }
 
 function describePod(pod) {
-  return [pod.key, pod.shown, pod.phase, pod.ready, pod.unschedulable ? "Unschedulable" : "", pod.tone === "bad" ? "failing" : ""];
+  return [pod.key, ...pod.labels, pod.shown, pod.phase, pod.ready, pod.unschedulable ? "Unschedulable" : "", pod.tone === "bad" ? "failing" : ""];
 }
 
 /** Say which pods are left out. */
@@ -132,9 +150,15 @@ function describeScope({ denied, namespace }) {
   return `Showing only the namespace ${namespace}${denied.has("nodes") ? ". You may not list nodes." : ", so the usage of nodes is unknown."}`;
 }
 
-function includesAll(texts, words) {
-  const text = texts.join(" ").toLowerCase();
-  return words.every((word) => text.includes(word));
+/** A word may be any part of a text, unless a part could mean something else, as in "NotReady" or "app=web-2". */
+function matchesAll(words, texts, isReady) {
+  const includes = (word) => (text) => text.toLowerCase().includes(word);
+  // The key's prefix and a taint's effect are optional.
+  const isPair = (word) => (text) => `/${text}:`.toLowerCase().includes(word.endsWith("=") ? `/${word}` : `/${word}:`);
+  return words.every((word) => {
+    if (word === "ready" || word === "notready") return isReady === (word === "ready");
+    return texts.some(word.includes("=") ? isPair(word) : includes(word));
+  });
 }
 
 function chooseView(count) {

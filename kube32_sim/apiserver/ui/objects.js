@@ -1,6 +1,7 @@
 // Reduce API objects to the records that the page displays. Their `summary` is added by `features/dashboard.py`.
 
 import { RESOURCES, amounts } from "./quantities.js";
+import { applyControls } from "./terminal.js";
 
 export const FAULT = "sim.kube32.io/fault";
 
@@ -11,27 +12,30 @@ export function nodeRecord(node) {
   }));
   const labels = metadata.labels ?? {};
   const ready = conditions.find((entry) => entry.type === "Ready")?.value ?? "Unknown";
-  const fault = metadata.annotations?.[FAULT] ?? "";
   return {
     name: metadata.name,
     revision: Number(metadata.resourceVersion),
     board: labels["kube32.io/board"] ?? labels["node.kubernetes.io/instance-type"] ?? "",
     controlPlane: "node-role.kubernetes.io/control-plane" in labels,
     linux: labels["kubernetes.io/os"] === "linux",
-    words: Object.entries(labels).map(([key, value]) => `${key}=${value}`).join(" "),
+    labels: formatLabels(labels),
     ready,
-    // A node that has just lost its power or its network stays Ready until the node controller notices.
-    unreachable: ready === "Unknown" || ["stopped", "partitioned"].includes(fault.split(":")[0]),
+    unreachable: summary.isUnreachable,
+    deleting: Boolean(metadata.deletionTimestamp),
     conditions,
     taints: (spec.taints ?? []).map(({ key, value = "", effect }) => `${key}${value && "="}${value}:${effect}`),
     cordoned: Boolean(spec.unschedulable),
-    fault,
+    fault: metadata.annotations?.[FAULT] ?? "",
     columns: [summary.columns.Status, summary.columns.Roles],
     capacity: amounts(summary.capacity),
     reported: amounts(summary.reported),
     reportsFree: summary.isBoard,
     constant: summary.constant,
   };
+}
+
+export function formatLabels(labels = {}) {
+  return Object.entries(labels).map(([key, value]) => `${key}=${value}`);
 }
 
 export function podRecord(pod) {
@@ -53,13 +57,15 @@ export function podRecord(pod) {
     revision: Number(metadata.resourceVersion),
     created: metadata.creationTimestamp,
     node: spec.nodeName ?? "",
+    labels: formatLabels(metadata.labels),
     owner: workloadOf(metadata),
+    controller: metadata.ownerReferences?.find((reference) => reference.controller),
     containers: [spec.containers, spec.initContainers, spec.ephemeralContainers].flatMap((list) => list ?? []).map(({ name }) => name),
     reported,
     ...reported, // until `applyNodeState` corrects them
     phase,
     ready: summary.columns.Ready,
-    logContainer: summary.failingContainers[0] ?? summary.defaultContainer,
+    logContainer: summary.logContainer,
     finished,
     waits,
     unsettled,
@@ -93,7 +99,7 @@ function workloadOf({ namespace, labels = {}, ownerReferences = [] }) {
 function tone({ metadata, status = {}, summary }, phase) {
   if (metadata.deletionTimestamp) return "terminating";
   if (phase === "Succeeded") return "done";
-  if (phase === "Failed" || summary.failingContainers.length) return "bad";
+  if (phase === "Failed" || summary.isFailing) return "bad";
   const [ready, total] = summary.columns.Ready.split("/");
   // The node controller and readiness gates can make a pod unready although its containers are ready.
   const unready = (status.conditions ?? []).some((entry) => entry.type === "Ready" && entry.status === "False");
@@ -121,7 +127,7 @@ export function eventRecord(event) {
     warning,
     title: (warning ? "Warning: " : "") + (event.reason ?? ""),
     about: { kind, namespace, name },
-    message: (event.message ?? "") + (count > 1 ? ` (${count} times)` : ""),
+    message: applyControls(event.message ?? "") + (count > 1 ? ` (${count} times)` : ""),
     revision: Number(event.metadata.resourceVersion),
   };
 }

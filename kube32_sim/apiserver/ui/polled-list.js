@@ -4,18 +4,19 @@ import { isDenied } from "./api.js";
 import { $, h, setText, set, sync } from "./dom.js";
 import { compareNames, displayName, formatRef } from "./kinds.js";
 import { objectLink, setLinkTab } from "./location.js";
+import { Places } from "./places.js";
 import { Poller } from "./poller.js";
 import { RovingFocus } from "./roving.js";
 import { createMeter, drawMeter } from "./widgets.js";
 
 const TONE_ORDER = ["bad", "waiting", "good", "done"];
-const POLL_INTERVAL_MS = 5000; // a change to a pod triggers an earlier poll
+const POLL_INTERVAL_MS = 60_000; // The watches and the Clock report changes, which trigger an earlier poll.
 const MAX_LOADED = 500; // per resource
 const MAX_SHOWN = 6;
 const UNKNOWN = { items: [], complete: false };
 
 /**
- * `resources` are the {api, plural, namespaced} to list. `buildRows` receives {items, complete} for each of them, and returns rows of
+ * `resources` are the entries of KINDS to list. `buildRows` receives {items, complete} for each of them, and returns rows of
  * the form {ref, tone, done, total, amount, text, tab}. The bar shows `done` of `total`, and the link opens `tab`.
  *
  * A list without an `emptyText` is hidden while it has no rows. One with a `group` is loaded only if the server has
@@ -28,11 +29,13 @@ export class PolledList {
     this.lists = new Map(); // plural -> {items, complete, denied}
     this.rows = [];
     this.expanded = false;
+    this.places = new Places($(id), () => this.draw());
     this.focus = new RovingFocus($(id));
     // Each resource has its own poller, so that one that fails does not hold up the others.
     this.pollers = resources.map((resource) => new Poller(resource.plural, (signal) => this.load(resource, signal), POLL_INTERVAL_MS));
     $(`more-${id}`).addEventListener("click", () => {
       this.expanded = !this.expanded;
+      this.places.release();
       this.draw();
     });
   }
@@ -41,16 +44,11 @@ export class PolledList {
     return [...this.lists.values()].some((list) => list.denied);
   }
 
-  clear() {
-    this.lists.clear();
-    this.update();
-  }
-
   async load(resource, signal) {
     let list;
     try {
       const served = !this.group || (await this.api.servesGroup(this.group, signal));
-      const options = { query: { limit: MAX_LOADED, simSummary: true }, signal };
+      const options = { query: { limit: MAX_LOADED, simSummary: true, ...resource.query }, signal };
       const { items = [], metadata = {} } = (served && (await this.api.find(this.api.collectionPath(resource), options))) || {};
       list = { items, complete: !metadata.continue };
     } catch (error) {
@@ -78,12 +76,12 @@ export class PolledList {
   }
 
   draw() {
-    const shown = this.expanded ? this.rows : this.rows.slice(0, MAX_SHOWN);
-    const byKey = new Map(shown.map((row) => [formatRef(row.ref), row]));
-    sync($(this.id), [...byKey.keys()], (key) => createItem(byKey.get(key)), (item, key) => drawItem(item, byKey.get(key)));
+    const byKey = new Map(this.rows.map((row) => [formatRef(row.ref), row]));
+    const shown = this.places.arrange([...byKey.keys()].slice(0, this.expanded ? Infinity : MAX_SHOWN), (key) => byKey.has(key));
+    sync($(this.id), shown, (key) => createItem(byKey.get(key)), (item, key) => drawItem(item, byKey.get(key)));
     this.focus.refresh();
     const more = $(`more-${this.id}`);
-    more.hidden = this.rows.length <= MAX_SHOWN;
+    more.hidden = this.rows.length <= (this.expanded ? MAX_SHOWN : shown.length);
     setText(more, this.expanded ? "Show fewer" : `Show ${this.rows.length - shown.length} more`);
   }
 }

@@ -1,9 +1,14 @@
 // The scheduling preview form and its results.
 
 import { $, h, setText } from "./dom.js";
+import { pluralize } from "./health.js";
+import { displayName } from "./kinds.js";
 
 const PATH = "apis/sim.kube32.io/v1alpha1/schedulingpreviews";
 const MAX_NODES = 50;
+const DRAFT_KEY = "kube32-sim-manifest";
+const MAX_DRAFT_LENGTH = 1_000_000; // Browsers limit the storage.
+const RESULTS = { Starts: "", DoesNotStart: ", but would not run", NotPlaced: ": unschedulable", NotCreated: ": would not be created" };
 
 export class Preview {
   constructor(api) {
@@ -16,6 +21,14 @@ export class Preview {
     $("manifest").addEventListener("keydown", (event) => {
       if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) this.submit();
     });
+    // The user's own text outlasts the reload for a new server or namespace.
+    $("manifest").value = sessionStorage.getItem(DRAFT_KEY) ?? "";
+    $("manifest").addEventListener("input", ({ target: { value } }) => {
+      sessionStorage.setItem(DRAFT_KEY, value.length <= MAX_DRAFT_LENGTH ? value : "");
+      drawLineNumbers();
+    });
+    $("manifest").addEventListener("scroll", drawLineNumbers);
+    drawLineNumbers();
   }
 
   async submit() {
@@ -26,51 +39,63 @@ export class Preview {
       this.showError("Paste a manifest first.");
       return;
     }
-    const spec = { profile: $("profile").value, text: text.toWellFormed() };
+    const spec = { profile: $("profile").value, namespace: this.api.namespace, text: text.toWellFormed() };
     const body = JSON.stringify({ apiVersion: "sim.kube32.io/v1alpha1", kind: "SchedulingPreview", spec });
     this.showResult("Loading…");
     try {
       const { status } = await this.api.request("POST", PATH, { body, signal });
-      const placements = status?.placements ?? [];
-      const placed = placements.filter((entry) => entry.node).length;
-      const warnings = (status?.warnings ?? []).map((warning) => h("p", { class: "hint" }, String(warning)));
-      const workloads = (status?.workloads ?? []).map(({ name, message }) => h("p", {}, `${name}: ${message}`));
-      const summary = `${placed} of ${placements.length} ${placements.length === 1 ? "pod" : "pods"} can be scheduled.`;
-      this.showResult(`${summary} Nothing was created.`, [...warnings, ...workloads, ...placements.map(placement)]);
+      const { placements = [], problems = [], workloads = [], warnings = [] } = status;
+      this.showResult(describeAnswer(problems, placements, workloads), problems.length ? "error" : "good", [
+        ...warnings.filter((warning) => !problems.includes(warning)).map((warning) => h("p", { class: "hint" }, warning)),
+        ...workloads.map(({ namespace, name, message }) => h("p", {}, `${name} in ${namespace}: ${message}`)),
+        ...placements.map(placement),
+      ]);
     } catch (error) {
       if (!signal.aborted) this.showError(error.explain());
     }
   }
 
-  showResult(text, children = []) {
+  showResult(text, tone = "hint", children = []) {
     setText($("preview-status"), text);
-    $("preview-status").className = "hint";
+    $("preview-status").className = tone;
     $("placements").replaceChildren(...children);
   }
 
   showError(text) {
-    this.showResult(text);
-    $("preview-status").className = "error";
+    this.showResult(text, "error");
     $("preview-status").scrollIntoView({ block: "nearest" });
   }
 }
 
-function placement({ pod, namespace, owner, node, score, message, note, victims, tieBreak, nodes, nodesOmitted }) {
+function drawLineNumbers() {
+  const { value, scrollTop } = $("manifest");
+  setText($("line-numbers"), value.split("\n").map((_, index) => index + 1).join("\n"));
+  $("line-numbers").style.translate = `0 ${-scrollTop}px`;
+}
+
+/** The server's `problems` alone decide between yes and no, as they do for the `preview` command. */
+function describeAnswer(problems, placements, workloads) {
+  if (problems.length) return `No: ${problems.join(";\n")}.`;
+  if (placements.length) return `Yes: ${pluralize(placements.length, "pod")} would be placed and start. Nothing was created.`;
+  return workloads.some(({ deleted }) => deleted.length) ? "Yes: pods would only be deleted." : "Yes: no pod would change.";
+}
+
+function placement({ pod, namespace, owner, node, result, score, message, note, victims, tieBreak, nodes, nodesOmitted }) {
   nodes ??= [];
-  const title = node ? `${pod} → ${node}` : `${pod}: unschedulable`;
+  const title = `${displayName({ namespace, name: pod })}${node ? ` → ${node}` : ""}${RESULTS[result]}`;
   const evicts = victims?.length ? `evicts ${victims.map((entry) => entry.pod).join(", ")}` : "";
   if (node && message?.startsWith("Successfully assigned")) message = ""; // already shown in the title
   const tied = new Set(tieBreak);
-  const plugins = Object.keys(nodes.find((result) => result.plugins)?.plugins ?? {});
-  const about = [namespace, owner, Number.isInteger(score) && `score ${score}`, evicts, message, note].filter(Boolean).join(", ");
+  const plugins = Object.keys(nodes.find((entry) => entry.plugins)?.plugins ?? {});
+  const about = [owner, Number.isInteger(score) && `score ${score}`, evicts, message, note].filter(Boolean).join(", ");
   const body = h("tbody", {});
   const ordered = [...nodes].sort((a, b) => Number(b.feasible) - Number(a.feasible));
-  const show = (results) => body.append(...results.map((result) => nodeRow(result, plugins, tied)));
+  const show = (results) => body.append(...results.map((entry) => nodeRow(entry, plugins, tied)));
   show(ordered.slice(0, MAX_NODES));
   const table = h("table", {}, h("caption", { class: "hidden" }, `Per-node results for ${pod}`),
     h("thead", {}, h("tr", {}, ...["Node", "Score", ...plugins.map((name) => name.replace(/\B(?=[A-Z])/g, " ")), "Result"].map((text) => h("th", { scope: "col" }, text)))), body);
-  const details = h("details", { class: "placement", "data-placed": String(Boolean(node)), open: !node && nodes.length <= MAX_NODES },
-    h("summary", {}, h("strong", {}, title), h("span", { class: "about" }, about)), table);
+  const details = h("details", { class: "placement", "data-result": result, open: !node && nodes.length <= MAX_NODES },
+    h("summary", {}, h("strong", {}, title), h("span", { class: "about" }, about)), nodes.length ? table : "");
   if (ordered.length > MAX_NODES) {
     const more = h("button", { type: "button", class: "quiet", onclick: () => {
       show(ordered.slice(MAX_NODES));

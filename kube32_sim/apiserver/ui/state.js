@@ -1,7 +1,6 @@
 // Cache of nodes, pods and events, with change notification.
 
 import { nodeHealth } from "./health.js";
-import { formatRef } from "./kinds.js";
 import { applyNodeState, freeResources, nodeRecord, podRecord, eventRecord } from "./objects.js";
 
 const MAX_EVENTS = 200;
@@ -22,13 +21,6 @@ export class State {
     this.namespace = ""; // to which the pods are limited
   }
 
-  /** Discard all cached objects. */
-  reset() {
-    for (const list of [this.listNodes, this.listPods, this.listEvents, this.listForecasts]) list.call(this, []);
-    this.synced.clear();
-    this.onChange("all");
-  }
-
   /** Record the outcome of a list, whose `items` are null if the user may not list them. Return the items to keep. */
   noteList(plural, items) {
     (items ? this.synced : this.denied).add(plural);
@@ -43,25 +35,6 @@ export class State {
 
   podsOnNode(name) {
     return this.onNode.get(name) ?? NO_PODS;
-  }
-
-  /** Return what the status of workloads omits about their pods, by the workload's reference. See `rolloutProgress`. */
-  findPodProblems() {
-    const problems = new Map();
-    const problemsOf = ({ owner }) => {
-      const key = formatRef(owner);
-      if (!problems.has(key)) problems.set(key, { unreachable: 0, reasons: [] });
-      return problems.get(key);
-    };
-    for (const pod of this.pods.values()) {
-      const node = this.nodes.get(pod.node);
-      // A board fails a pod that it cannot start. On a Linux node, a failed pod is usually left over from an eviction.
-      if (!pod.owner || (pod.finished && !node?.reportsFree)) continue;
-      if (pod.reported.tone === "bad") problemsOf(pod).reasons.push(pod.reported.shown);
-      else if (pod.unschedulable) problemsOf(pod).reasons.push("Unschedulable");
-      else if (pod.reported.tone === "good" && node?.unreachable) problemsOf(pod).unreachable += 1;
-    }
-    return problems;
   }
 
   // Nodes

@@ -4,24 +4,24 @@ import { h } from "./dom.js";
 import { drawHeartbeat } from "./heartbeats.js";
 import { KINDS } from "./kinds.js";
 import { objectLink } from "./location.js";
-import { podRecord } from "./objects.js";
+import { formatLabels, podRecord } from "./objects.js";
 import { formatTime } from "./quantities.js";
+import { applyControls } from "./terminal.js";
 import { createFaultButtons, drawBars, drawFaultButtons, drawPods } from "./widgets.js";
 
 const MAX_PODS = 200;
 
 /** Return the tab's elements. See `Details` for the fields of the argument. */
-export function renderStatus({ api, state, clock, ref, object, pods, endpoints }) {
+export function renderStatus({ api, state, clock, ref, object, pods }) {
   const { metadata, status = {} } = object;
   let parts;
   if (ref.kind === "Pod") parts = podParts(object);
   else if (ref.kind === "Node") parts = [...nodeParts(api, state.nodes.get(ref.name), object, clock.now()), ...podList(pods)];
-  else if (ref.kind === "Service") parts = [serviceFacts(object), ...endpointTable(endpoints)];
+  else if (ref.kind === "Service") parts = [serviceFacts(object), ...endpointTable(object, state)];
   else if (ref.kind === "Device") parts = [deviceFacts(object), ...podList(pods)];
   else if (ref.kind === "FirmwareRollout") parts = [firmwareFacts(object)];
   else parts = [...workloadParts(object), ...podList(pods)];
-  const labels = Object.entries(metadata.labels ?? {}).map(([key, value]) => `${key}=${value}`);
-  return [...parts, ...conditionTable(status.conditions ?? []), ...tagList("Labels", labels)];
+  return [...parts, ...conditionTable(status.conditions ?? []), ...tagList("Labels", formatLabels(metadata.labels))];
 }
 
 /** Create a definition list from [term, value] pairs, omitting empty values. */
@@ -75,9 +75,10 @@ function containerFacts({ image, resources = {} }, status) {
 
 function describeState({ running, waiting, terminated } = {}) {
   if (running) return running.startedAt ? `Running since ${formatTime(running.startedAt)}` : "Running";
-  if (waiting) return ["Waiting", waiting.reason, waiting.message].filter(Boolean).join(": ");
+  if (waiting) return ["Waiting", waiting.reason, applyControls(waiting.message ?? "")].filter(Boolean).join(": ");
   if (!terminated) return "";
-  return [`Terminated with exit code ${terminated.exitCode}`, terminated.reason, terminated.message].filter(Boolean).join(": ");
+  const summary = [`Terminated with exit code ${terminated.exitCode}`, terminated.reason].filter(Boolean).join(": ");
+  return `${summary}\n${applyControls(terminated.message ?? "")}`.trimEnd();
 }
 
 function nodeParts(api, record, { metadata, status = {} }, now) {
@@ -96,25 +97,31 @@ function nodeParts(api, record, { metadata, status = {} }, now) {
   drawBars(bars, record);
   const buttons = createFaultButtons(api, record.name, { withBoardFaults: record.reportsFree && !record.scripted });
   drawFaultButtons(buttons, record);
-  return [heartbeat, summary, bars, h("div", { class: "actions" }, ...buttons), ...tagList("Taints", record.taints)];
+  // The buttons come before everything that a fault adds.
+  return [h("div", { class: "actions" }, ...buttons), heartbeat, summary, bars, ...tagList("Taints", record.taints)];
 }
 
 function workloadParts({ metadata, spec = {}, status = {} }) {
   const counts = Object.entries(status).filter(([name, value]) => Number.isInteger(value) && name !== "observedGeneration");
   return [facts([
-    ["Images", (spec.template?.spec?.containers ?? []).map((container) => container.image).join(", ")],
+    ["Schedule", spec.schedule],
+    ["Last run", formatTime(status.lastScheduleTime)],
+    ["Images", ((spec.jobTemplate?.spec ?? spec).template?.spec?.containers ?? []).map((container) => container.image).join(", ")],
     ["Strategy", (spec.strategy ?? spec.updateStrategy)?.type],
     ["Status", counts.map(([name, value]) => `${name} ${value}`).join(", ")],
     ["Created", formatTime(metadata.creationTimestamp)],
   ])];
 }
 
-function serviceFacts({ metadata, spec = {} }) {
+function serviceFacts({ metadata, spec = {}, summary }) {
+  const describePort = ({ port, protocol = "TCP", targetPort = port, nodePort }) =>
+    `${port}/${protocol} → ${targetPort}${nodePort ? `, node port ${nodePort}` : ""}`;
   return facts([
     ["Type", spec.type],
     ["Cluster IP", spec.clusterIP],
-    ["Selector", Object.entries(spec.selector ?? {}).map(([key, value]) => `${key}=${value}`).join(",")],
-    ["Ports", (spec.ports ?? []).map(({ port, protocol = "TCP", targetPort = port }) => `${port}/${protocol} → ${targetPort}`).join(", ")],
+    ["External", summary.columns["External-IP"].replace("<none>", "")],
+    ["Selector", formatLabels(spec.selector).join(",")],
+    ["Ports", (spec.ports ?? []).map(describePort).join("\n")],
     ["Created", formatTime(metadata.creationTimestamp)],
   ]);
 }
@@ -145,11 +152,15 @@ function firmwareFacts({ metadata, spec = {}, status = {} }) {
   ]);
 }
 
-function endpointTable(endpoints) {
-  if (!endpoints) return [];
-  const rank = ({ ready, unreachable }) => Number(ready && !unreachable);
-  const rows = endpoints.toSorted((a, b) => rank(a) - rank(b)).slice(0, MAX_PODS).map(({ pod, address, ready, node = "", unreachable }) =>
-    [pod ? objectLink(pod, {}, pod.name) : "–", address, ready ? "Yes" : "No", unreachable ? `${node} (unreachable)` : node]);
+function endpointTable({ metadata: { namespace }, summary: { endpoints = [] } }, state) {
+  const isUnreachable = (node) => state.nodes.get(node)?.unreachable;
+  const rank = ({ ready, node }) => Number(ready && !isUnreachable(node));
+  const rows = endpoints.toSorted((a, b) => rank(a) - rank(b)).slice(0, MAX_PODS).map(({ pod, address, ready, node }) => [
+    pod ? objectLink({ kind: "Pod", namespace, name: pod }, {}, pod) : "–",
+    address,
+    ready ? "Yes" : "No",
+    isUnreachable(node) ? `${node} (unreachable)` : node ?? "",
+  ]);
   return [...table("Endpoints", ["Pod", "Address", "Ready", "Node"], rows), ...omissionNote(endpoints)];
 }
 

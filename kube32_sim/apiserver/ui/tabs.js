@@ -4,12 +4,12 @@ import { $, h, sync } from "./dom.js";
 import { EVENTS, objectPath } from "./kinds.js";
 import { eventRecord } from "./objects.js";
 import { formatTime } from "./quantities.js";
+import { applyControls } from "./terminal.js";
 
 const MAX_EVENTS = 100;
 const MAX_LOG_LINES = 1000;
 const MAX_LOG_PODS = 200;
 const MANAGED_FIELDS = /^ {2}managedFields:\n(?: {2}[- ] .*\n)*/m;
-const TERMINAL_COLORS = /\u001b\[[\d;]*m/g;
 
 export function emptyNote(text) {
   return h("p", { class: "empty" }, text);
@@ -32,13 +32,12 @@ export async function renderEvents({ api, ref, object, signal }) {
 }
 
 /**
- * Show the log of the container that is chosen in the menu, at first a failing one or else kubectl's default.
+ * Show the log of the container that is chosen in the menu, at first the one that the pod's summary names.
  * A node or workload offers the containers of its pods.
  */
 export async function renderLogs({ api, ref, pods, signal }) {
-  if (!pods) return [emptyNote(`You may not list the pods of this ${ref.kind}.`)];
   const sources = new Map();
-  for (const pod of pods.slice(0, MAX_LOG_PODS)) {
+  for (const pod of pods?.slice(0, MAX_LOG_PODS) ?? []) {
     for (const container of pod.containers) sources.set(`${pod.key}/${container}`, { pod, container });
   }
   const menu = $("log-source");
@@ -47,13 +46,15 @@ export async function renderLogs({ api, ref, pods, signal }) {
   if (sources.size) menu.value = sources.has(chosen) ? chosen : `${pods[0].key}/${pods[0].logContainer}`;
   if (menu.selectedIndex === -1) menu.selectedIndex = 0; // The annotation may name a container that does not exist.
   $("log-controls").hidden = !sources.size;
+  if (!pods) return [emptyNote(`You may not list the pods of this ${ref.kind}.`)];
   if (!sources.size) return [emptyNote(`This ${ref.kind} has no pods, and therefore no logs.`)];
   const { pod, container } = sources.get(menu.value);
-  const query = { container, tailLines: MAX_LOG_LINES, previous: $("log-previous").checked };
-  const text = (await api.getText(`${objectPath(pod)}/log`, { query, signal })).replace(TERMINAL_COLORS, "");
+  // One more line tells whether any are left out.
+  const query = { container, tailLines: MAX_LOG_LINES + 1, previous: $("log-previous").checked };
+  const lines = splitLines(await api.getText(`${objectPath(pod)}/log`, { query, signal }));
+  const text = applyControls(lines.slice(-MAX_LOG_LINES).join(""));
   if (!text) return [emptyNote("The log is empty.")];
-  const truncated = text.split("\n").length > MAX_LOG_LINES;
-  return [...(truncated ? [emptyNote(`Showing the last ${MAX_LOG_LINES} lines.`)] : []), preformatted(text)];
+  return [...(lines.length > MAX_LOG_LINES ? [emptyNote(`Showing the last ${MAX_LOG_LINES} lines.`)] : []), preformatted(text)];
 }
 
 /** Show the object as `kubectl get -o yaml` does, without its managed fields. */
@@ -62,9 +63,13 @@ export async function renderYaml({ api, ref, signal }) {
   return [preformatted(text.replace(MANAGED_FIELDS, ""))];
 }
 
+function splitLines(text) {
+  return text.split(/(?<=\n)/);
+}
+
 /** Each line is a node of its own, so that a selected line stays selected while others change. */
 function preformatted(text) {
   const element = h("pre");
-  for (const line of text.split(/(?<=\n)/)) element.append(line);
+  for (const line of splitLines(text)) element.append(line);
   return element;
 }

@@ -1,7 +1,7 @@
 // Node tiles, for a fleet: each has the node's name and type, its memory and a mark for each pod.
 
 import { $, h, setText, set, sync } from "./dom.js";
-import { describeKind, isFailing, nodeUsage, sortByHealth } from "./health.js";
+import { describeKind, nodeUsage } from "./health.js";
 import { drawHeartbeat } from "./heartbeats.js";
 import { compareNames, displayName } from "./kinds.js";
 import { objectLink } from "./location.js";
@@ -18,10 +18,10 @@ export class Tiles {
     this.focus = new RovingFocus(this.list);
   }
 
-  /** Show the named nodes, problems first. Existing tiles are updated only if `isDirty(name)`. */
+  /** Show the named nodes. Existing tiles are updated only if `isDirty(name)`. */
   draw(names, isDirty) {
     set(this.list, "data-dense", String(names.length > MAX_WIDE_TILES));
-    sync(this.list, sortByHealth(names, this.state.nodes), createTile, (tile, name) => {
+    sync(this.list, names, createTile, (tile, name) => {
       if (isDirty(name) || !tile.dataset.state) this.update(tile, this.state.nodes.get(name));
     });
     this.focus.refresh();
@@ -30,7 +30,6 @@ export class Tiles {
   update(tile, node) {
     const [head, kind, badge, heartbeat, bars, marks] = tile.children;
     set(tile, "data-state", node.health.state);
-    set(tile, "data-failing", String(isFailing(node)));
     head.lastElementChild.hidden = !node.scripted;
     setText(kind, describeKind(node));
     badge.hidden = node.health.state === "good";

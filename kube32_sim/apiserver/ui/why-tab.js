@@ -22,12 +22,11 @@ export function callout(text) {
 
 /** Return the tab's elements. See `Details` for the fields of the argument. */
 export async function renderWhy({ api, ref, signal }) {
-  // The explanation of a Device's Service, which has the same name, covers the Device and its driver.
-  const status = await explain(api, ref.kind === "Device" ? { ...ref, kind: "Service" } : ref, signal);
+  const status = await explain(api, ref, signal);
   const { summary, hints = [], problems = [], upcoming = [], logs = [], causes = [], containers = [], notes = [] } = status;
   const history = h("ol", { class: "rows causes" }, ...causes.flatMap((cause, index) => (cause.collapsed ? [] : causeItem(cause, index, ref))));
   return [
-    h("p", {}, ref.kind === "Device" ? `Its Service: ${summary}` : summary),
+    h("p", {}, summary),
     ...section("Problems", problems),
     ...section("Due next", upcoming),
     ...logs.flatMap(({ pod, container, lines }) => [
@@ -36,6 +35,7 @@ export async function renderWhy({ api, ref, signal }) {
     ]),
     ...hints.map(callout),
     ...section("Result per node", describeNodes(status)),
+    ...(status.previewCommand ? [h("p", { class: "hint" }, h("code", {}, status.previewCommand), " looks for a fix.")] : []),
     ...(causes.length ? [h("h3", {}, "History"), history] : []),
     ...section("Containers", containers.map(({ name, message }) => `${name}: ${message}.`)),
     ...notes.map((note) => h("p", { class: "hint" }, `Note: ${note}.`)),

@@ -20,8 +20,7 @@ const FAULT_ACTIONS = [
 ];
 
 /** Show the failure of an action on top of the page, wherever the user has scrolled to. */
-export function showError(failure, error) {
-  const text = `${failure}: ${error.explain()}`;
+export function showError(text) {
   [...$("problems").children].find((other) => other.textContent === text)?.remove();
   const problem = h("p", {}, text);
   $("problems").append(problem);
@@ -102,8 +101,8 @@ export function drawFaultButtons(buttons, node) {
 async function setFault(api, name, fault, verb) {
   const patch = { metadata: { annotations: { [FAULT]: fault } } };
   try {
-    await api.change("PATCH", `api/v1/nodes/${encodeURIComponent(name)}`, patch, "application/merge-patch+json");
+    await api.change("PATCH", `api/v1/nodes/${encodeURIComponent(name)}`, patch, { type: "application/merge-patch+json" });
   } catch (error) {
-    showError(`Could not ${verb} ${name}`, error);
+    showError(`Could not ${verb} ${name}: ${error.explain()}`);
   }
 }

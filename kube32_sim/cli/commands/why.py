@@ -24,6 +24,7 @@ SHORT_NAMES = {
     "StatefulSet": "sts",
     "DaemonSet": "ds",
     "Job": "job",
+    "CronJob": "cj",
     "Service": "svc",
     "Node": "no",
     "Device": "dev",

@@ -21,7 +21,8 @@ from kube32_sim.kubelet.runtime.interface import is_wasm_container
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import StoredObject
 
-KINDS = ("Deployment", "ReplicaSet", "StatefulSet", "DaemonSet", "Job", "Service", "Node", "Device", firmware.KIND)
+WORKLOAD_KINDS = ("Deployment", "ReplicaSet", "StatefulSet", "DaemonSet", "Job", "CronJob")
+KINDS = (*WORKLOAD_KINDS, "Service", "Node", "Device", firmware.KIND)
 CLUSTER_SCOPED_KINDS = ("Node", firmware.KIND)
 MAX_PROBLEMS = 10  # of each sort
 _REMOVE_FINALIZERS = '{"metadata":{"finalizers":null}}'
@@ -30,7 +31,7 @@ _HEALTHY_WHEN_FALSE = ("Failed", "FailureTarget", "ReplicaFailure", "Suspended",
 
 
 def list_pods(store: Store, kind: str, stored: StoredObject) -> list[JsonObject]:
-    """Return the pods on a node or of a Service, or those that a workload owns directly or through ReplicaSets."""
+    """Return the pods on a node or of a Service, or those that a workload owns, also through ReplicaSets or Jobs."""
     if kind == "Service":
         return services.list_selected_pods(store, stored.get_object())
     if kind == "Node":
@@ -70,11 +71,18 @@ def summarize(store: Store, kind: str, obj: JsonObject) -> str:
         parts = [status.get("phase", "Pending")]
     elif kind == firmware.KIND:
         parts = [firmware.summarize(obj)]
+    elif kind == "CronJob":
+        parts = [f"schedule {spec.get('schedule')}", f"{len(status.get('active') or ())} active"]
+        if spec.get("suspend"):
+            parts.append("spec.suspend is set")
     elif kind == "Job":
+        # A work queue has no number of completions to reach.
+        is_queue = "completions" not in spec and spec.get("parallelism", 1) > 1
+        goal = "succeeded" if is_queue else f"of {pluralize(spec.get('completions', 1), 'completion')}"
         ended = [name for name in ("Complete", "Failed", "Suspended") if conditions.get(name) == "True"]
         parts = [
             ended[0] if ended else "not finished",
-            f"{status.get('succeeded', 0)} of {pluralize(spec.get('completions', 1), 'completion')}",
+            f"{status.get('succeeded', 0)} {goal}",
             f"{status.get('active', 0)} active",
             f"{status.get('failed', 0)} failed",
         ]

@@ -51,6 +51,9 @@ class ExplanationResource:
             "recordedSince": format_rfc3339_micro(self._journal.complete_since),
             **explain(request.user, target),
         }
+        if status.get("nodes"):
+            pod = f"{target.namespace}/{target.name}"
+            status["previewCommand"] = self._commands.kube32_sim("preview", "--explain", pod)
         kubectl = self._commands.kubectl()
         if any(kubectl in line for name in FIELDS_WITH_COMMANDS for line in status.get(name, ())):
             status["kubectl"] = kubectl

@@ -1,11 +1,13 @@
 """Count the ready endpoints of a Service, and say why pods are not among them."""
 
 from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
 
 from kube32_sim.apimachinery.group_resources import ENDPOINT_SLICES, PODS
 from kube32_sim.apimachinery.meta import get_name, get_nested
 from kube32_sim.apimachinery.output.commands import Commands
 from kube32_sim.apimachinery.output.terminal import format_names, format_noun_and_names, pluralize
+from kube32_sim.apimachinery.selectors import compile_label_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import kube32
 from kube32_sim.apis.core.node_state import is_node_ready
@@ -24,26 +26,53 @@ from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import StoredObject
 
 
+@dataclass(frozen=True, slots=True)
+class Endpoint:
+    """An entry of an EndpointSlice. `ports` is the number of ports that the slice has."""
+
+    address: str
+    pod: str | None
+    node: str | None
+    ready: bool
+    ports: int
+
+
 def summarize(store: Store, service: JsonObject) -> str:
     """Describe a Service's endpoints in one line. The caller must refresh computed EndpointSlices first."""
     if service["spec"].get("type") == "ExternalName":
         return f"an alias for {service['spec'].get('externalName')}, which needs no endpoints"
-    count = _count_ready_endpoints(store, service)
+    count = len(select_usable(service, list_endpoints(store, service)))
     return pluralize(count, "ready endpoint") if count else "no ready endpoints"
 
 
-def _count_ready_endpoints(store: Store, service: JsonObject) -> int:
-    """Count the ready endpoints that serve a port. A pod counts once, even if it is in several slices."""
-    stored = store.list(ENDPOINT_SLICES, service["metadata"]["namespace"])
-    slices = (item.get_object() for item in stored if item.labels.get(SERVICE_LABEL) == get_name(service))
-    ready = {
-        get_nested(endpoint, "targetRef.uid") or endpoint["addresses"][0]
-        for endpoint_slice in slices
-        if endpoint_slice.get("ports") or not service["spec"].get("ports")
-        for endpoint in endpoint_slice.get("endpoints") or ()
-        if get_nested(endpoint, "conditions.ready") is not False
-    }
-    return len(ready)
+def list_endpoints(store: Store, service: JsonObject) -> list[Endpoint]:
+    """Return a Service's endpoints. A pod that is in several slices counts once, and as ready if any says so."""
+    selector = compile_label_selector({"matchLabels": {SERVICE_LABEL: get_name(service)}})
+    slices = store.select(ENDPOINT_SLICES, service["metadata"]["namespace"], selector)
+    endpoints = [endpoint for stored in slices for endpoint in stored.summarize(_read_endpoints)]
+    if len(slices) > 1:
+        endpoints.sort(key=lambda endpoint: (endpoint.ready, endpoint.ports))
+    # The pods of a board share its address.
+    return list({endpoint.pod or endpoint.address: endpoint for endpoint in endpoints}.values())
+
+
+def select_usable(service: JsonObject, endpoints: Sequence[Endpoint]) -> list[Endpoint]:
+    """Return the endpoints that are ready and serve a port."""
+    needs_port = bool(service["spec"].get("ports"))
+    return [endpoint for endpoint in endpoints if endpoint.ready and (endpoint.ports or not needs_port)]
+
+
+def _read_endpoints(endpoint_slice: JsonObject) -> list[Endpoint]:
+    return [
+        Endpoint(
+            address=entry["addresses"][0],
+            pod=get_nested(entry, "targetRef.name") if get_nested(entry, "targetRef.kind") == "Pod" else None,
+            node=entry.get("nodeName"),
+            ready=get_nested(entry, "conditions.ready") is not False,
+            ports=len(endpoint_slice.get("ports") or ()),
+        )
+        for entry in endpoint_slice.get("endpoints") or ()
+    ]
 
 
 def list_selected_pods(store: Store, service: JsonObject) -> list[JsonObject]:
@@ -55,7 +84,7 @@ def describe_problems(store: Store, service: JsonObject, pods: Sequence[JsonObje
     """Return why a Service has no pods, or why some of its `pods` are not ready endpoints."""
     if lines := list(_describe_pods(service, pods)):
         return lines
-    if service["spec"].get("type") == "ExternalName" or _count_ready_endpoints(store, service):
+    if service["spec"].get("type") == "ExternalName" or select_usable(service, list_endpoints(store, service)):
         return []
     if not selects_pods(service):
         return ["the Service has no selector, so no pod becomes its endpoint; set spec.selector"]

@@ -4,13 +4,14 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from kube32_sim.apimachinery.group_resources import NODES
-from kube32_sim.apimachinery.meta import get_conditions, get_name
+from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_name
 from kube32_sim.apimachinery.output.terminal import format_noun_and_names
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import has_simulated_kubelet
 from kube32_sim.apis.core.pod.state import is_finished
 from kube32_sim.apis.core.taints import UNREACHABLE
 from kube32_sim.apis.printers.helpers import get_condition_status
+from kube32_sim.apis.sim.annotations import FAULT, parse_fault
 from kube32_sim.features.why.objects import MAX_PROBLEMS
 from kube32_sim.storage.interface import Store
 
@@ -44,6 +45,12 @@ def describe_unreachable_pods(store: Store, pods: Iterable[JsonObject], forecast
         if stored is not None and _is_unreachable(stored.get_object(), forecast):
             lines.append(f"{format_noun_and_names('pod', names)}: the status is stale, because {node} is unreachable")
     return lines[:MAX_PROBLEMS]
+
+
+def is_out_of_reach(node: JsonObject) -> bool:
+    """Return whether a node is Unknown, or has lost its power or network before the node controller has noticed."""
+    fault = parse_fault(get_annotations(node).get(FAULT, ""))
+    return _is_unknown(node) or (fault is not None and fault.kind in ("stopped", "partitioned"))
 
 
 def _is_unknown(node: JsonObject) -> bool:

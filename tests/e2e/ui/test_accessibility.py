@@ -88,8 +88,9 @@ def test_tab_reaches_all_controls_and_only_first_board(page: Browser, api: Http)
     *stops, event = tab_stops(page)
     assert re.fullmatch(r"(node|pod|deployment)/.+", event), "all Events together are one tab stop"
     assert stops == [
-        "Skip to nodes", "Skip to preview", "+1 s", "+10 s", "+1 m", "+330 s", "Advance by", "Advance",
+        "Skip to nodes", "Skip to preview", "+1 s", "+10 s", "+1 m", "+6 m", "Advance by", "Advance",
         "Theme: system", "Nodes ready 4 of 4", "Pods ready 0 of 0", "Pods pending 0", "Pods failing 0",
+        "Namespace", "Show",
         "Filter by name, state, label or pod", "Nodes or pods to show", "View", "esp32-s3-0", "Power off esp32-s3-0",
         "Disconnect esp32-s3-0", "Flap esp32-s3-0", "kubernetes", "Manifest (YAML or JSON)", "Profile", "Preview",
     ]  # fmt: skip

@@ -58,14 +58,24 @@ def test_pod_has_the_status_and_ready_count_of_kubectl(browser: Browser, server:
     assert "{}, {} ready".format(*browser.texts(f"{row} :is(.phase, .ready)")) == state
 
 
-def test_job_has_the_completions_of_kubectl(browser: Browser, server: Server) -> None:
+def test_job_has_the_headline_of_why(browser: Browser, server: Server) -> None:
     open_page(browser, server.url)
-    assert browser.text(f"{item('job/default/queue')} .amount") == "3/1 of 3 succeeded"
+    assert browser.text(f"{item('job/default/queue')} .amount") == "Complete, 3 succeeded, 0 active, 0 failed"
 
 
 def test_log_opens_on_the_failing_container(browser: Browser, server: Server) -> None:
     open_page(browser, server.url, query="selected=pod/default/mixed&tab=logs")
     assert browser.text("#details-body").strip() == "broken"
+
+
+def test_log_opens_on_the_init_container_that_runs(browser: Browser, server: Server) -> None:
+    open_page(browser, server.url, query="selected=pod/default/init&tab=logs")
+    assert browser.text("#log-source :checked") == "i"
+
+
+def test_log_does_not_open_on_a_sidecar(browser: Browser, server: Server) -> None:
+    open_page(browser, server.url, query="selected=pod/default/sidecar&tab=logs")
+    assert browser.text("#log-source :checked") == "main"
 
 
 def test_events_show_their_namespace(browser: Browser, server: Server) -> None:
@@ -75,7 +85,14 @@ def test_events_show_their_namespace(browser: Browser, server: Server) -> None:
 
 @pytest.mark.parametrize(
     ("query", "nodes"),
-    [("", ["linux-1", "linux-0"]), ("NotReady", ["linux-1"]), ("powered off", ["linux-1"]), ("Init:0/1", ["linux-0"])],
+    [
+        ("", ["linux-1", "linux-0"]),
+        ("NotReady", ["linux-1"]),
+        ("not ready", ["linux-1"]),
+        ("Ready", ["linux-0"]),
+        ("powered off", ["linux-1"]),
+        ("Init:0/1", ["linux-0"]),
+    ],
 )
 def test_filter_finds_states_and_problems_come_first(
     browser: Browser, server: Server, query: str, nodes: list[str]
@@ -92,7 +109,7 @@ def test_kubernetes_preview_leaves_the_daemon_pods_of_boards_alone(browser: Brow
         browser.type("#manifest", json.dumps(with_kind("Pod", pod("a"))))
         browser.click("#profile [value=kubernetes]")
         browser.click("#preview-form button")
-        wait_for_text(browser, "#preview-status", "1 of 1 pod can be scheduled")
+        wait_for_text(browser, "#preview-status", "Yes: 1 pod would be placed")
         assert "deleted" not in browser.text("#placements")
 
 
@@ -116,5 +133,5 @@ def test_administrator_of_a_namespace_can_choose_it(browser: Browser, tmp_path: 
         browser.press(Keys.ENTER)
         browser.wait("document.body.dataset.connection === 'live'")
         assert browser.texts("#pod-list .phase") == ["Running", "Running"]
-        wait_for_text(browser, "#workloads", "2/2 ready")
+        wait_for_text(browser, "#workloads", "2 of 2 replicas ready")
         assert browser.current_url.endswith("?namespace=dev")

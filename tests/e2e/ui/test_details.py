@@ -68,10 +68,10 @@ def test_keyboard_and_history_navigate_details(page: Browser) -> None:
 def test_workload_shows_rollout_progress_and_its_pods(page: Browser, api: Http) -> None:
     api.post(DEPLOYMENTS, deployment("web", 2))
     try:
-        wait_for_text(page, "#workloads", "0/2")
+        wait_for_text(page, "#workloads", "0 of 2")
         advance(api, "30s")
         wait_for_text(page, "#workloads", "Deployment · Available")
-        assert page.text("#workloads .amount") == "2/2 ready, 2 up to date"
+        assert page.text("#workloads .amount") == "2 of 2 replicas ready, 2 up to date"
         page.click("#workloads a")
         page.wait("document.querySelectorAll('#details-body .pods a').length === 2")
         page.click("#details-body .pods a")

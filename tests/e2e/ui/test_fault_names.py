@@ -15,4 +15,5 @@ from kube32_sim.fault_kinds import SILENCING_FAULT_KINDS
 def test_ui_names_exactly_the_faults_that_silence_a_node(module: str, constant: str, pattern: str) -> None:
     source = files("kube32_sim.apiserver.ui").joinpath(module).read_text(encoding="utf-8")
     definition = source.partition(f"const {constant} = ")[2].partition(";\n")[0]
-    assert sorted(re.findall(pattern, definition)) == sorted(SILENCING_FAULT_KINDS)
+    names = set(re.findall(pattern, definition)) - {"bad-firmware"}  # It has a button, but silences no node.
+    assert sorted(names) == sorted(SILENCING_FAULT_KINDS)

@@ -58,7 +58,7 @@ def test_pod_shows_its_log_and_why(tab: Firefox) -> None:
 def test_preview_places_a_pod(tab: Firefox) -> None:
     tab.type("#manifest", json.dumps(with_kind("Pod", pod("a"))))
     tab.click("#preview-form button")
-    tab.wait_for_text("#preview-status", "1 of 1 pod can be scheduled")
+    tab.wait_for_text("#preview-status", "Yes: 1 pod would be placed")
 
 
 def test_hidden_tab_shows_the_new_cluster_after_a_restart(firefox: Firefox, tmp_path: Path) -> None:

@@ -99,9 +99,10 @@ def test_node_of_a_script_is_marked_and_shows_its_last_renewal(fleet: Browser) -
 
 
 def test_services_show_their_endpoints_and_one_without_any_opens_why(fleet: Browser) -> None:
-    assert fleet.text(f"{item('service/default/lamp')} .amount") == "1 ready, 1 not ready"
+    assert fleet.text(f"{item('service/default/lamp')} .amount") == "1 ready endpoint"
+    assert fleet.text(f"{item('service/default/lamp')} p") == "1 endpoint not ready"
     assert fleet.texts("#services [data-tone=bad] a") == ["gateway", "typo"]
-    assert fleet.text(f"{item('service/default/gateway')} p") == "Its only endpoint is on unreachable node esp32-s3-7."
+    assert fleet.text(f"{item('service/default/gateway')} p") == "1 endpoint on unreachable node esp32-s3-7"
     fleet.click(f"{item('service/default/gateway')} a")
     wait_for_text(fleet, "#details-body", "evicted from node esp32-s3-7")
     fleet.press(Keys.ESCAPE)
@@ -114,7 +115,7 @@ def test_services_show_their_endpoints_and_one_without_any_opens_why(fleet: Brow
 
 
 def test_failing_rollout_shows_the_counts_of_kubectl_and_the_reason(fleet: Browser) -> None:
-    assert fleet.text("#workloads .amount") == "0/1 ready, 1 up to date"
+    assert fleet.text("#workloads .amount") == "0 of 1 replica ready, 1 up to date"
     wait_for_text(fleet, "#workloads", "CrashLoopBackOff (1 pod)")
 
 
@@ -203,13 +204,6 @@ def test_user_without_access_to_services_or_forecasts_sees_the_rest(browser: Bro
     assert browser.texts("#boards h3") == ["a"]
     assert browser.text("#connection") == "Live"
     assert fake.count("/apis/coordination.k8s.io") == 0, "the page does not read Leases"
-
-
-def test_service_is_not_shown_as_failing_if_its_endpoints_are_forbidden(browser: Browser, fake: FakeApi) -> None:
-    fake.responses["GET", "/api/v1/services"] = 200, {"metadata": {}, "items": [service("web", None)]}
-    fake.responses["GET", "/apis/discovery.k8s.io/v1/endpointslices"] = FORBIDDEN
-    open_page(browser, fake.url)
-    wait_for_texts(browser, "#services [data-tone=done] p", ["Endpoints unknown"])
 
 
 def test_countdowns_need_permission_to_list_nodes_pods_and_leases(browser: Browser, tmp_path: Path) -> None:

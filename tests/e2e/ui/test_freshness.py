@@ -117,7 +117,8 @@ def test_failing_list_of_jobs_is_named_and_does_not_hold_up_deployments(browser:
     fake.responses["GET", "/apis/batch/v1/jobs"] = 500, {"message": "The disk is on fire."}
     wait_for_text(browser, "#connection", "Not up to date: jobs")
     assert browser.texts(".stale-note:not([hidden])") == ["Not up to date: jobs; retrying. The disk is on fire."]
-    fake.responses["GET", "/apis/apps/v1/deployments"] = 200, {"items": [deployment("web", 1)]}
+    summary = {"verdict": {"tone": "good", "text": "Available", "headline": "1 of 1 replica ready"}}
+    fake.responses["GET", "/apis/apps/v1/deployments"] = 200, {"items": [deployment("web", 1) | {"summary": summary}]}
     wait_for_text(browser, "#workloads", "web")
     del fake.responses["GET", "/apis/batch/v1/jobs"]
     wait_for_connection(browser, "live")
@@ -249,7 +250,8 @@ def test_skip_shows_that_it_runs_and_its_buttons_wait(page: Browser) -> None:
     page.run(HOLD_REQUESTS, "/advance")
     page.click("[data-advance='1s']")
     page.wait("window.isHolding")
-    assert page.text("#advanced:not(.hidden)") == "Advancing by 1s…"
+    page.wait("!document.querySelector('#progress').hidden")
+    assert page.text("#progress-text").startswith("Advancing by 1s: ")
     assert page.texts("#advance button:enabled") == []
     page.run("release()")
     page.wait("!document.querySelector('#advance button:disabled')")

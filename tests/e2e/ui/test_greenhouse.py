@@ -86,7 +86,7 @@ def test_tiles_show_the_type_the_control_plane_and_the_firmware_rollout(greenhou
     assert greenhouse.text("#firmware p").startswith("v2.0.0 · Progressing: updating node bay-4")
     greenhouse.click("#firmware a")
     wait_for_text(greenhouse, "#details-body", "3 of 12 boards")
-    assert greenhouse.texts("#tabs :not([hidden])") == ["Status", "Events", "YAML"]
+    assert greenhouse.texts("#tabs :not([hidden])") == ["Status", "Events", "YAML", "Why"]
 
 
 @pytest.mark.usefixtures("phone")

@@ -47,8 +47,8 @@ def test_server_data_is_not_rendered_as_html(browser: Browser, fake: FakeApi) ->
     wait_for_boards(browser, XSS)
     browser.wait(f"document.querySelector('#waiting').textContent.includes({json.dumps(XSS)})")
     node_result = {"name": XSS, "feasible": False, "reason": XSS, "detail": XSS}
-    placement = {"pod": XSS, "namespace": XSS, "node": None, "message": XSS, "nodes": [node_result]}
-    status = {"placements": [placement], "warnings": [XSS]}
+    placement = {"pod": XSS, "namespace": XSS, "result": "NotPlaced", "message": XSS, "nodes": [node_result]}
+    status = {"placements": [placement], "warnings": [XSS], "problems": [f"{XSS}2"]}
     fake.responses["POST", "/apis/sim.kube32.io/v1alpha1/schedulingpreviews"] = 200, {"status": status}
     browser.type("#manifest", "kind: Pod")
     browser.click("#preview-form button")
@@ -147,15 +147,15 @@ def test_preview_submits_manifest_and_shows_placements(browser: Browser, fake: F
         {"name": "a", "feasible": True, "score": 81},
         {"name": "b", "feasible": False, "reason": "full", "score": 0},
     ]
-    placement = {"pod": "a", "namespace": "default", "node": "a", "score": 81, "message": "", "nodes": nodes}
+    placement = {"pod": "a", "namespace": "default", "node": "a", "result": "Starts", "score": 81, "nodes": nodes}
     fake.responses["POST", path] = 200, {"status": {"placements": [placement]}}
     open_page(browser, fake.url)
     browser.run("document.querySelector('#manifest').value = arguments[0]", text)
     browser.run("document.querySelector('#profile').value = 'kestrel'")
     browser.click("#preview-form button")
     browser.wait("document.querySelector('#placements details')")
-    assert browser.text("#preview-status") == "1 of 1 pod can be scheduled. Nothing was created."
-    assert browser.text("#placements summary").split("\n") == ["a → a", "default, score 81"]
+    assert browser.text("#preview-status") == "Yes: 1 pod would be placed and start. Nothing was created."
+    assert browser.text("#placements summary").split("\n") == ["a → a", "score 81"]
     browser.click("#placements summary")
     assert browser.texts("#placements td") == ["81", "fits", "–", "full"]
     ((_, _, body),) = [request for request in fake.requests if request[1] == path]

@@ -102,6 +102,8 @@ def test_map_is_one_tab_stop_and_opens_by_keyboard(browser: Browser, fake: FakeA
     browser.press(Keys.ESCAPE)
     assert browser.focused().startswith("n499: Ready")
     fake.send("nodes", "MODIFIED", watched_node("n499", 11, spec={"unschedulable": True}))
+    wait_for_text(browser, "#node-problems", "n499")
+    assert browser.run(f"return {MAP_NAMES}[0]") == "n0", "nothing moves while the page is in use"
     browser.wait(f"{MAP_NAMES}[0] === 'n499'")
     assert browser.focused().startswith("n499: Ready, cordoned"), "the focus follows the node to the front"
 

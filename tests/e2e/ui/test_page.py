@@ -149,12 +149,24 @@ def test_invalid_duration_shows_error(page: Browser) -> None:
     wait_for_text(page, "#problems", 'Could not advance the clock: Invalid value: "soon"')
 
 
+@pytest.mark.parametrize(
+    ("typed", "duration"), [("10 s", "10s"), ("1h 30m", "1h30m"), (" +10s", "10s"), ("+1 m", "1m")]
+)
+def test_clock_accepts_durations_as_the_page_writes_them(page: Browser, typed: str, duration: str) -> None:
+    page.type("#advance-by", typed)
+    page.press(Keys.ENTER)
+    page.wait(f"document.querySelector('#advanced').textContent === 'Advanced by {duration}'")
+
+
 def test_filter_matches_names_labels_and_pods(page: Browser, api: Http) -> None:
-    node = api.post(PODS, pod("needle", requests={}))["spec"]["nodeName"]
+    node = api.post(PODS, pod("needle", requests={}, labels={"app": "sewing"}))["spec"]["nodeName"]
     page.wait(f"{card(node)}.innerText.includes('needle')")
     for query, expected in [
         ("psram8", ["esp32-s3-psram8-0"]),
+        ("board=esp32-s3", ["esp32-s3-0", "esp32-s3-1"]),
         ("board=esp32-s3 s3-1", ["esp32-s3-1"]),
+        ("app=sewing", [node]),
+        ("app=sew", []),
         ("needle", [node]),
         ("nothing like this", []),
     ]:
@@ -217,9 +229,9 @@ def test_preview_shows_plugin_scores_that_add_up(page: Browser) -> None:
     page.run("document.querySelector('#manifest').value = arguments[0]", MANIFESTS)
     page.run("document.querySelector('#profile').value = 'kubernetes'")
     page.click("#preview-form button")
-    wait_for_text(page, "#preview-status", "can be scheduled")
-    page.click("#placements [data-placed=true] summary")
-    opened = "#placements [data-placed=true][open]"
+    wait_for_text(page, "#preview-status", "No: ")
+    page.click("#placements [data-result=Starts] summary")
+    opened = "#placements [data-result=Starts][open]"
     assert {"Node Resources Fit", "Pod Topology Spread"} <= set(page.texts(f"{opened} thead th"))
     total, *plugins, _ = page.texts(f"{opened} tbody tr:first-child td")
     assert int(total) == sum(map(int, plugins)) > 0
@@ -229,12 +241,12 @@ def test_preview_shows_plugin_scores_that_add_up(page: Browser) -> None:
 def test_preview_shows_placements_and_yaml_errors(page: Browser) -> None:
     page.run("document.querySelector('#manifest').value = arguments[0]", MANIFESTS)
     page.click("#preview-form button")
-    wait_for_text(page, "#preview-status", "can be scheduled")
-    assert page.text("#preview-status") == "2 of 3 pods can be scheduled. Nothing was created."
+    wait_for_text(page, "#preview-status", "No: ")
+    assert page.text("#preview-status") == "No: 1 of 3 pods would not be placed."
     titles = page.texts("#placements summary strong")
     assert sorted(re.sub(r" → .*", "", title) for title in titles) == ["vast: unschedulable", "web-0", "web-1"]
-    assert "Insufficient memory" in page.text("#placements [data-placed=false]")
+    assert "Insufficient memory" in page.text("#placements [data-result=NotPlaced]")
     page.run("document.querySelector('#manifest').value = arguments[0]", MANIFESTS + "  nonsense: [\n")
     page.click("#preview-form button")
-    page.wait("document.querySelector('#preview-status.error')")
+    wait_for_text(page, "#preview-status", "document 2")
     assert page.text("#preview-status") == "document 2: yaml: line 20: did not find expected node content"

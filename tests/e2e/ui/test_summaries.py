@@ -1,4 +1,4 @@
-"""Test how the web UI summarizes workloads, pods and nodes by running its modules in Node.js."""
+"""Test how the web UI shows pods, nodes and logs by running its modules in Node.js."""
 
 import pytest
 
@@ -14,45 +14,9 @@ from tests.support.summaries import with_summary
 
 pytestmark = pytest.mark.slow
 
-STALLED = {"type": "Progressing", "status": "False", "reason": "ProgressDeadlineExceeded"}
-JOB_FAILED = {"type": "Failed", "status": "True", "reason": "BackoffLimitExceeded"}
-THREE = {"replicas": 3}
-OUTDATED_DAEMONS = {"desiredNumberScheduled": 500, "currentNumberScheduled": 500, "numberReady": 498}
-PARTITIONED = {"replicas": 3, "updateStrategy": {"rollingUpdate": {"partition": 2}}}
-
 
 def read_record(modules: Modules, kind: str, obj: JsonObject) -> JsonObject:
     return dict(modules("objects.js", f"{kind.lower()}Record", with_summary(kind, obj)))
-
-
-def counts(current: int, updated: int, available: int) -> JsonObject:
-    return {"replicas": current, "updatedReplicas": updated, "readyReplicas": available, "availableReplicas": available}
-
-
-@pytest.mark.parametrize(
-    ("kind", "spec", "status", "expected"),
-    [
-        ("Deployment", THREE, counts(3, 3, 3), "3/3 good: Available"),
-        ("Deployment", THREE, counts(3, 3, 1), "1/3 waiting: Waiting for 2 to be available"),
-        ("Deployment", THREE, counts(4, 1, 3), "3/3 waiting: Rolling out"),
-        ("Deployment", THREE, counts(4, 3, 3), "3/3 waiting: Rolling out: 1 old pod left"),
-        ("Deployment", THREE, {**counts(4, 1, 3), "conditions": [STALLED]}, "3/3 bad: ProgressDeadlineExceeded"),
-        ("Deployment", THREE, {"observedGeneration": 1}, "0/3 waiting: Waiting for the controller"),
-        ("Deployment", {"replicas": 0}, {"observedGeneration": 2}, "0/0 good: No pods desired"),
-        ("StatefulSet", PARTITIONED, counts(3, 1, 3), "3/3 good: Available"),
-        ("DaemonSet", {}, {"desiredNumberScheduled": 2}, "0/2 waiting: Waiting for 2 to be available"),
-        ("DaemonSet", {}, OUTDATED_DAEMONS, "498/500 waiting: Rolling out"),
-        ("Job", {"completions": 4}, {"succeeded": 1, "active": 2, "failed": 1}, "1/4 waiting: 2 active, 1 failed"),
-        ("Job", {}, {"conditions": [JOB_FAILED]}, "0/1 bad: BackoffLimitExceeded"),
-    ],
-)
-def test_rollout_progress_counts_ready_pods_as_kubectl_does(
-    modules: Modules, kind: str, spec: JsonObject, status: JsonObject, expected: str
-) -> None:
-    workload = {"metadata": {"generation": 2}, "spec": spec, "status": status}
-    assert (
-        "{done}/{total} {tone}: {text}".format(**modules("rollouts.js", "rolloutProgress", kind, workload)) == expected
-    )
 
 
 @pytest.mark.parametrize(
@@ -67,7 +31,7 @@ def test_failing_container_degrades_its_node(modules: Modules, field: str, state
     record = read_record(modules, "Pod", pod("p", status={field: [{"state": state}]}))
     assert record["shown"] == shown
     health = modules("health.js", "nodeHealth", read_record(modules, "Node", watched_node("n")), [record])
-    assert health == {"state": "degraded", "text": "Ready, 1 pod failing"}
+    assert health == {"state": "degraded", "text": "Ready, 1 pod failing", "failing": 1}
 
 
 @pytest.mark.parametrize(("reason", "text"), [("NodeStatusNeverUpdated", "Ready"), ("Other", "Ready, DiskPressure")])
@@ -122,3 +86,25 @@ def test_bound_pod_that_its_board_has_not_seen_yet_counts_as_pending(modules: Mo
     record = read_record(modules, "Pod", pod("p", spec={"nodeName": "n"}, status={"phase": "Pending"}))
     assert record["pending"]
     assert record["message"] == "Pending on node n"
+
+
+@pytest.mark.parametrize(
+    ("written", "shown"),
+    [
+        ("\r1\r2\r3 rows copied\n", "3 rows copied\n"),
+        ("loading\rdone\n", "doneing\n"),
+        ("loading\r\x1b[Kdone\n", "done\n"),
+        ("loading\x1b[2K\rdone\n", "done\n"),
+        ("a\r\n\tb\r\n", "a\n\tb\n"),
+        ("a\n1%\n\x1b[1A\x1b[2K9%\n", "a\n9%\n"),
+        ("\x1b[5Atop", "top"),
+        ("ab\b\bc", "cb"),
+        ("\x1b[?25l\x1b[38:5:1mred\x1b(B\x1b[m\a", "red"),
+        ("\x1b]0;title\aa \x1b]8;;http://x\x1b\\link\x1b]8;;\x1b\\", "a link"),
+        ("😀😀\rx", "x😀"),
+        ("\x1b[999999999Cx", " " * 200 + "x"),
+        ("cut off\x1b[3", "cut off"),
+    ],
+)
+def test_log_is_what_a_terminal_would_leave(modules: Modules, written: str, shown: str) -> None:
+    assert modules("terminal.js", "applyControls", written) == shown

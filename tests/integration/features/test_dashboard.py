@@ -7,7 +7,7 @@ import pytest
 
 from kube32_sim import Cluster
 from tests.support.http import Http
-from tests.support.objects import pod
+from tests.support.objects import pod, service
 
 PODS = "/api/v1/namespaces/default/pods"
 
@@ -56,3 +56,12 @@ def test_node_summary_follows_changes_between_heartbeats() -> None:
         assert second["status"]["conditions"] != first["status"]["conditions"]
         cluster.fault("esp32-node-01", "stopped")
         assert read_node_after_heartbeats()["summary"]["columns"]["Status"] == "NotReady"
+
+
+def test_clock_counts_changes_to_polled_objects_and_ignores_heartbeats(api: Http) -> None:
+    clock = "/apis/sim.kube32.io/v1alpha1/clocks/cluster"
+    before = api.get(f"{clock}?simSummary=true")["summary"]["changes"]
+    api.post(f"{clock}/advance", {"spec": {"duration": "1m"}})
+    assert api.get(f"{clock}?simSummary=true")["summary"]["changes"] == before
+    api.post("/api/v1/namespaces/default/services", service("lamp", {"app": "lamp"}))
+    assert api.get(f"{clock}?simSummary=true")["summary"]["changes"] > before
