@@ -26,7 +26,7 @@ def item(ref: str) -> str:
 
 
 def wait_for_text(browser: Browser, selector: str, text: str) -> None:
-    browser.wait(f"document.querySelector({json.dumps(selector)}).innerText.includes({json.dumps(text)})")
+    browser.wait(f"document.querySelector({json.dumps(selector)})?.innerText.includes({json.dumps(text)})")
 
 
 def open_tab(browser: Browser, tab: str, text: str) -> None:
