@@ -28,12 +28,18 @@ from kube32_sim.storage.objects import StoredObject
 
 @dataclass(frozen=True, slots=True)
 class Endpoint:
-    """An entry of an EndpointSlice. `ports` is the number of ports that the slice has."""
+    """An entry of an EndpointSlice.
+
+    Attributes:
+        serving: Whether the pod is ready. With `publishNotReadyAddresses`, the endpoint is `ready` in any case.
+        ports: The number of ports that the slice has.
+    """
 
     address: str
     pod: str | None
     node: str | None
     ready: bool
+    serving: bool
     ports: int
 
 
@@ -69,6 +75,7 @@ def _read_endpoints(endpoint_slice: JsonObject) -> list[Endpoint]:
             pod=get_nested(entry, "targetRef.name") if get_nested(entry, "targetRef.kind") == "Pod" else None,
             node=entry.get("nodeName"),
             ready=get_nested(entry, "conditions.ready") is not False,
+            serving=get_nested(entry, "conditions.serving") is not False,
             ports=len(endpoint_slice.get("ports") or ()),
         )
         for entry in endpoint_slice.get("endpoints") or ()

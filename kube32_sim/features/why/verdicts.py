@@ -86,12 +86,12 @@ class Judge:
             return Verdict("done", "Its Device has no driver pod, and may be idle.")
         # kube32 leaves the pods of an unreachable node ready, although they cannot answer.
         lost = [each.node for each in endpoints if each.node and each.node in self._unreachable_nodes]
-        usable = services.select_usable(service, endpoints)
-        done = sum(each.node not in self._unreachable_nodes for each in usable) if lost else len(usable)
+        reachable = [each for each in endpoints if each.node not in self._unreachable_nodes] if lost else endpoints
+        done = sum(each.serving for each in services.select_usable(service, reachable))
         ports = len(service["spec"].get("ports") or ()) if selects_pods(service) else 0
         counts = {
             f"on unreachable {format_noun_and_names('node', sorted(set(lost)))}": len(lost),
-            "not ready": sum(not each.ready for each in endpoints),
+            "not ready": sum(not (each.ready and each.serving) for each in reachable),
             "without the port that a targetPort names": sum(each.ports < ports for each in endpoints),
         }
         text = "; ".join(f"{pluralize(count, 'endpoint')} {problem}" for problem, count in counts.items() if count)
@@ -124,8 +124,9 @@ class Judge:
         owned = self._store.list_by_owner(cron_job.uid) if self._may_list(JOBS) else ()
         jobs = [item for item in owned if item.group_resource == JOBS and item.namespace == cron_job.namespace]
         latest = max(jobs, key=lambda job: job.get_object()["metadata"]["creationTimestamp"], default=None)
-        if latest is not None and (verdict := self._judge_workload("Job", latest)).tone == "bad":
-            return Verdict("bad", f"Latest Job: {verdict.text}")
+        # An unfinished Job counts too, because its status does not say that its pods are refused.
+        if latest is not None and (verdict := self._judge_workload("Job", latest)).tone != "done":
+            return Verdict(verdict.tone, f"Latest Job: {verdict.text}")
         is_suspended = cron_job.get_object()["spec"].get("suspend")
         return Verdict("waiting", "Suspended") if is_suspended else Verdict("good", "Scheduled")
 

@@ -96,6 +96,25 @@ def test_service_needs_each_target_port(
     assert explain(api, "Service", "web")["summary"] == headline
 
 
+def test_service_that_publishes_a_crashing_pod_is_down(cluster: Cluster, api: Http) -> None:
+    api.post(f"{CORE}/pods", pod("db", labels={"app": "db"}, spec={"containers": [container(command=["false"])]}))
+    spec = {"selector": {"app": "db"}, "clusterIP": "None", "publishNotReadyAddresses": True}
+    api.post(f"{CORE}/services", {"metadata": {"name": "db"}, "spec": spec})
+    cluster.advance("20s")
+    verdict = read_verdict(api, f"{CORE}/services/db")
+    assert verdict["tone"] == "bad"
+    assert verdict["text"] == "1 endpoint not ready"
+
+
+def test_endpoint_on_an_unreachable_node_counts_once(cluster: Cluster, api: Http) -> None:
+    api.post(f"{CORE}/pods", pod("web", labels={"app": "web"}, spec={"nodeName": "linux-0"}))
+    api.post(f"{CORE}/services", service("web", {"app": "web"}))
+    cluster.advance("20s")
+    api("PATCH", "/api/v1/nodes/linux-0", {"metadata": {"annotations": {"sim.kube32.io/fault": "stopped"}}})
+    cluster.advance("2m")
+    assert read_verdict(api, f"{CORE}/services/web")["text"] == "1 endpoint on unreachable node linux-0"
+
+
 @pytest.mark.parametrize(
     ("path", "obj"), [(DEPLOYMENTS, deployment("web")), (f"{CORE}/services", service("web", {"app": "web"}))]
 )
@@ -115,6 +134,17 @@ def test_cron_job_is_judged_by_its_latest_job(cluster: Cluster, api: Http, scrip
     cluster.advance("7m")
     assert read_verdict(api, f"{CRON_JOBS}/report")["text"] == text
     assert explain(api, "CronJob", "report")["summary"] == "schedule */5 * * * *, 0 active"
+
+
+def test_cron_job_whose_pods_are_refused_is_not_well(cluster: Cluster, api: Http) -> None:
+    api.post(f"{CORE}/resourcequotas", {"metadata": {"name": "none"}, "spec": {"hard": {"pods": "0"}}})
+    template = {"spec": {"containers": [container()], "restartPolicy": "Never"}}
+    spec = {"schedule": "*/5 * * * *", "jobTemplate": {"spec": {"template": template}}}
+    api.post(CRON_JOBS, {"metadata": {"name": "report"}, "spec": spec})
+    cluster.advance("7m")
+    verdict = read_verdict(api, f"{CRON_JOBS}/report")
+    assert verdict["tone"] == "waiting"
+    assert verdict["text"] == "Latest Job: Not finished"
 
 
 def test_verdicts_reveal_nothing_that_the_user_may_not_list(tmp_path: Path) -> None:
