@@ -41,7 +41,7 @@ function podParts(pod) {
   const ownerText = owner && `${owner.kind} ${owner.name}`;
   const summary = facts([
     ["Phase", status.phase],
-    ["Message", record.unscheduled ? record.message : status.message],
+    ["Message", applyControls((record.unscheduled ? record.message : status.message) ?? "")],
     ["Node", nodeLink(spec.nodeName)],
     ["Workload", KINDS.has(owner?.kind) ? objectLink(owner, {}, ownerText) : ownerText],
     ["IP", status.podIP],
@@ -176,7 +176,7 @@ function podList(pods) {
 }
 
 function conditionTable(conditions) {
-  const rows = conditions.map(({ type, status, reason, message }) => [type, status, [reason, message].filter(Boolean).join(": ")]);
+  const rows = conditions.map(({ type, status, reason, message = "" }) => [type, status, [reason, applyControls(message)].filter(Boolean).join(": ")]);
   return table("Conditions", ["Type", "Status", "Reason"], rows);
 }
 

@@ -78,6 +78,18 @@ def test_log_does_not_open_on_a_sidecar(browser: Browser, server: Server) -> Non
     assert browser.text("#log-source :checked") == "main"
 
 
+def test_messages_of_a_status_are_shown_as_by_a_terminal(browser: Browser, server: Server) -> None:
+    message = "\x1b[31m10%\r99%\x1b[0m"
+    status = {"message": message, "conditions": [{"type": "Flashed", "status": "False", "message": message}]}
+    with closing(server.http()) as api:
+        api.post(PODS, pod("flash", spec={"nodeName": "absent"}))
+        api("PATCH", f"{PODS}/flash/status", {"status": status})
+        open_page(browser, server.url, query="selected=pod/default/flash")
+        texts = browser.texts("#details-body :is(dd, td)")
+        api("DELETE", f"{PODS}/flash?gracePeriodSeconds=0")
+    assert texts.count("99%") == 2
+
+
 def test_events_show_their_namespace(browser: Browser, server: Server) -> None:
     open_page(browser, server.url)
     assert "job/queue in default" in browser.texts("#events .about")
