@@ -57,3 +57,11 @@ def test_explain_suggests_the_change_that_removes_the_obstacle(preview_files, te
     # The changed pod must get the quota that the pending one holds.
     changes = status_of(preview_files([small, tainted, quota(pods="1")], [pod], "--explain", "p"))["changes"]
     assert text in [change["text"] for change in changes]
+
+
+def test_deletion_that_a_pending_pod_would_profit_from_does_not_hide_one_on_another_kind_of_node(preview_files):
+    nodes = [machine("a", {"rack": "1"}), machine("b", {"rack": "1"}), machine("c", {"rack": "2"})]
+    existing = [*nodes, *running("api", "abc", containers=requesting("3"))]
+    first = named_pod("first", containers=requesting("3"), nodeSelector={"rack": "1"})
+    status = status_of(preview_files(existing, [first, named_pod("p", containers=requesting("3"))], "--explain", "p"))
+    assert [change["object"] for change in status["changes"] if change["kind"] == "delete"] == ["pod/default/api-2"]

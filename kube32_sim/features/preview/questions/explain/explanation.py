@@ -4,20 +4,21 @@
 it is made in a copy of the cluster (`actions`, `trials`).
 """
 
-from collections.abc import Awaitable, Callable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Hashable, Iterator, Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass, replace
 from itertools import islice
 
 from kube32_sim.apimachinery.group_resources import PODS
-from kube32_sim.apimachinery.meta import get_namespaced_name, get_nested
+from kube32_sim.apimachinery.meta import get_controller_of, get_namespaced_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.state import is_terminating
+from kube32_sim.apis.core.pod.state import is_ready, is_terminating
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.accounting.audit import Audit
 from kube32_sim.features.preview.accounting.pod_fates import classify_pods
 from kube32_sim.features.preview.cluster_copy.opening import reopen_copy
 from kube32_sim.features.preview.cluster_copy.pod_moves import needs_moving
+from kube32_sim.features.preview.cluster_copy.pod_roles import honors_deletion_cost
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.questions.explain.actions import apply_changes
 from kube32_sim.features.preview.questions.explain.node_changes import (
@@ -44,6 +45,7 @@ from kube32_sim.features.preview.scheduling.dry_run import DryRunScheduler
 from kube32_sim.features.preview.scheduling.profiles import create_dry_run
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Kind
+from kube32_sim.scheduler.cache import HOSTNAME_LABEL
 
 # An explanation makes at most this many suggestions of each of these kinds: uncordoning a node, making a node Ready and
 # deleting a pod.
@@ -200,9 +202,13 @@ class _ChangeSearch:
             (1, propose_node_additions(self._cluster, scheduler, pod)),
         ):
             enough = len(found) + limit
-            for change in islice(changes, _MAX_ATTEMPTS):
-                found += await self._try(change)
-                if len(found) == enough:
+            failed: set[Hashable] = set()
+            for change in islice((item for item in changes if self._get_effect(item) not in failed), _MAX_ATTEMPTS):
+                confirmed = await self._try(change)
+                found += confirmed
+                if not confirmed:
+                    failed.add(self._get_effect(change))
+                elif len(found) == enough:
                     break
         proposals = list(propose_pod_changes(scheduler, pod))
         # The scheduler alone finds only the request with which one more replica fits beside unchanged ones.
@@ -215,6 +221,20 @@ class _ChangeSearch:
         for change in proposals:
             found += await self._try(change)
         return found
+
+    def _get_effect(self, change: ProposedChange) -> Hashable:
+        """Return a value that is equal for the deletions of a ReplicaSet's pods that leave the same room on like nodes.
+
+        Pending pods that take such room first would take it on each of these nodes, so one trial is enough to fail.
+        """
+        pod = change.deleted_pod
+        if pod is None or not honors_deletion_cost(pod):
+            return change.text
+        node = self._scheduler.table.nodes[pod["spec"]["nodeName"]]
+        labels = frozenset(item for item in node.labels.items() if item[0] != HOSTNAME_LABEL)
+        # Scaling down removes pending and unready pods first, whatever the deletion cost of the others.
+        rank = pod["status"].get("phase"), is_ready(pod)
+        return get_nested(get_controller_of(pod), "uid"), rank, node.free, node.taints, labels
 
     async def _find_full_reduction(self, steps: Sequence[ProposedChange]) -> ProposedChange | None:
         """Return the last of the `steps` with which all replicas run.

@@ -112,7 +112,9 @@ class SuggestionTrials:
         adds_node = any(change.new_node for change in changes)
         results: dict[Timing, TrialResult] = {}
         lost = None
-        for timing in timings or list_timings(self._cluster, plan, explained=self._workload):
+        timings = timings or list_timings(self._cluster, plan, explained=self._workload)
+        # The change was proposed for the outcome of the default timing, so the others are likelier to rule it out.
+        for timing in timings if adds_node else reversed(timings):
             key = tuple(change.text for change in changes), timing
             if key not in self._results:
                 self._results[key] = await self._try(changes, plan, timing)
@@ -126,8 +128,9 @@ class SuggestionTrials:
             if results and adds_node:
                 self.lost_race = self.lost_race or describe_race(self._cluster, next(iter(results)), lost)
             return None
-        victims = dict.fromkeys(victim for result in results.values() for victim in result.victims)
-        return max(results.values(), key=lambda result: result.still_pending)._replace(victims=tuple(victims))
+        ordered = [results[timing] for timing in timings]
+        victims = dict.fromkeys(victim for result in ordered for victim in result.victims)
+        return max(ordered, key=lambda result: result.still_pending)._replace(victims=tuple(victims))
 
     async def _try(self, changes: Sequence[ProposedChange], plan: Plan, timing: Timing) -> TrialResult | None:
         cluster = self._cluster
