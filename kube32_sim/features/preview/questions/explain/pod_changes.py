@@ -1,7 +1,7 @@
 """Propose changes that may make a pod fit: lower requests, fewer constraints or a higher priority."""
 
 from bisect import bisect_left
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from math import ceil
@@ -311,83 +311,86 @@ def compute_request_headroom(
 
 def propose_relaxations(scheduler: DryRunScheduler, pod: JsonObject) -> Iterator[ProposedChange]:
     """Yield every change that drops a constraint or adds a toleration, whether or not it helps."""
-    target = f"pod/{format_namespaced_name(pod)}"
-    spec = pod["spec"]
-    for key, value in sorted((spec.get("nodeSelector") or {}).items()):
-        edit = partial(_copy_without_selector, key=key)
-        yield ProposedChange(
-            "selector", target, f"spec.nodeSelector[{key}]", value, None, f"remove selector {key}={value}", edit
+    for key, value in sorted((pod["spec"].get("nodeSelector") or {}).items()):
+        text = f"remove selector {key}={value}"
+        yield _propose_removal(
+            "selector", pod, ("nodeSelector", key), field=f"nodeSelector[{key}]", before=value, text=text
         )
     if scheduler.policy.taints or scheduler.policy.affinity:
-        yield from _propose_affinity_removals(target, pod)
-        yield from _propose_tolerations(scheduler, target, pod)
+        yield from _propose_affinity_removals(pod)
+        yield from _propose_tolerations(scheduler, pod)
     if scheduler.is_upstream:
-        yield from _propose_spread_and_port_changes(target, pod)
+        yield from _propose_spread_and_port_changes(pod)
     if not scheduler.policy.affinity:
-        yield from _propose_unblocking_changes(target, pod)
+        yield from _propose_unblocking_changes(pod)
 
 
-def _propose_spread_and_port_changes(target: str, pod: JsonObject) -> Iterator[ProposedChange]:
-    constraints = pod["spec"].get("topologySpreadConstraints") or []
-    containers = pod["spec"]["containers"]
-    for index, constraint in enumerate(constraints):
+def _propose_spread_and_port_changes(pod: JsonObject) -> Iterator[ProposedChange]:
+    for index, constraint in enumerate(pod["spec"].get("topologySpreadConstraints") or ()):
         if constraint.get("whenUnsatisfiable") == "DoNotSchedule":
-            edit = partial(_copy_without_spread_constraint, index=index)
-            text = f"remove the spread constraint on {constraint.get('topologyKey')}"
-            yield ProposedChange(
-                "affinity", target, f"spec.topologySpreadConstraints[{index}]", constraint, None, text, edit
+            yield _propose_removal(
+                "affinity",
+                pod,
+                ("topologySpreadConstraints", index),
+                field=f"topologySpreadConstraints[{index}]",
+                before=constraint,
+                text=f"remove the spread constraint on {constraint.get('topologyKey')}",
             )
-    for index, container in enumerate(containers):
+    for index, container in enumerate(pod["spec"]["containers"]):
         if ports := [port["hostPort"] for port in container.get("ports") or () if port.get("hostPort")]:
-            edit = partial(_copy_without_ports, index=index)
-            text = f"remove host port {', '.join(map(str, ports))}"
-            yield ProposedChange("port", target, f"spec.containers[{index}].ports", ports, None, text, edit)
+            yield _propose_removal(
+                "port",
+                pod,
+                ("containers", index, "ports"),
+                field=f"containers[{index}].ports",
+                before=ports,
+                text=f"remove host port {', '.join(map(str, ports))}",
+            )
 
 
 def _with_spec(pod: JsonObject, **fields: Any) -> JsonObject:
-    """Return a copy of the pod with these spec fields set. None removes a field."""
-    spec = {**pod["spec"], **fields}
-    return {**pod, "spec": {name: value for name, value in spec.items() if value is not None}}
+    return {**pod, "spec": {**pod["spec"], **fields}}
 
 
-def _copy_without_selector(pod: JsonObject, key: str) -> JsonObject:
-    selector = {name: value for name, value in pod["spec"]["nodeSelector"].items() if name != key}
-    return _with_spec(pod, nodeSelector=selector or None)
+def _without(path: Sequence[str | int], parent: Any) -> Any:
+    """Return a copy of a JSON value without the field or item at `path`. Raise LookupError if there is none."""
+    key, *rest = path
+    result = (parent or {}).copy()
+    if rest:
+        result[key] = _without(rest, result[key])
+    else:
+        del result[key]
+    return result
 
 
-def _copy_without_spread_constraint(pod: JsonObject, index: int) -> JsonObject:
-    constraints = list(pod["spec"]["topologySpreadConstraints"])
-    del constraints[index]
-    return _with_spec(pod, topologySpreadConstraints=constraints)
+def _propose_removal(
+    kind: str, pod: JsonObject, path: Sequence[str | int], *, field: str, before: Any, text: str
+) -> ProposedChange:
+    edit = partial(_without, ("spec", *path))
+    return ProposedChange(kind, f"pod/{format_namespaced_name(pod)}", f"spec.{field}", before, None, text, edit)
 
 
-def _copy_without_ports(pod: JsonObject, index: int) -> JsonObject:
-    containers = list(pod["spec"]["containers"])
-    containers[index] = {**containers[index], "ports": []}
-    return _with_spec(pod, containers=containers)
-
-
-def _copy_without_node_affinity(pod: JsonObject) -> JsonObject:
-    affinity = dict(pod["spec"]["affinity"])
-    del affinity["nodeAffinity"]
-    return _with_spec(pod, affinity=affinity or None)
-
-
-def _propose_affinity_removals(target: str, pod: JsonObject) -> Iterator[ProposedChange]:
+def _propose_affinity_removals(pod: JsonObject) -> Iterator[ProposedChange]:
     affinity = pod["spec"].get("affinity") or {}
     for kind, label in (("podAffinity", "affinity"), ("podAntiAffinity", "anti-affinity")):
         for index, term in enumerate((affinity.get(kind) or {}).get(REQUIRED) or ()):
-            edit = partial(_copy_without_term, kind=kind, index=index)
-            text = f"remove the {label} term for {_format_selector(term)} on {term.get('topologyKey', '')}"
-            yield ProposedChange(
-                "affinity", target, f"spec.affinity.{kind}.{REQUIRED}[{index}]", term, None, text, edit
+            yield _propose_removal(
+                "affinity",
+                pod,
+                ("affinity", kind, REQUIRED, index),
+                field=f"affinity.{kind}.{REQUIRED}[{index}]",
+                before=term,
+                text=f"remove the {label} term for {_format_selector(term)} on {term.get('topologyKey', '')}",
             )
     if (affinity.get("nodeAffinity") or {}).get(REQUIRED):
         node = find_pinned_node(pod["spec"])
-        text = f"remove the affinity to node {node}" if node else "remove the node affinity"
-        field = "spec.affinity.nodeAffinity"
-        yield ProposedChange(
-            "affinity", target, field, affinity["nodeAffinity"], None, text, _copy_without_node_affinity
+        yield _propose_removal(
+            "affinity",
+            pod,
+            ("affinity", "nodeAffinity"),
+            field="affinity.nodeAffinity",
+            before=affinity["nodeAffinity"],
+            text=f"remove the affinity to node {node}" if node else "remove the node affinity",
         )
 
 
@@ -397,13 +400,8 @@ def _format_selector(term: JsonObject) -> str:
     return labels or ("the selected pods" if selector.get("matchExpressions") else "all pods")
 
 
-def _copy_without_term(pod: JsonObject, kind: str, index: int) -> JsonObject:
-    affinity = pod["spec"]["affinity"]
-    terms = [term for position, term in enumerate(affinity[kind][REQUIRED]) if position != index]
-    return _with_spec(pod, affinity={**affinity, kind: {**affinity[kind], REQUIRED: terms}})
-
-
-def _propose_tolerations(scheduler: DryRunScheduler, target: str, pod: JsonObject) -> Iterator[ProposedChange]:
+def _propose_tolerations(scheduler: DryRunScheduler, pod: JsonObject) -> Iterator[ProposedChange]:
+    target = f"pod/{format_namespaced_name(pod)}"
     tolerated = scheduler.get_request(pod).tolerations
     taints = {taint for node in scheduler.table.nodes.values() for taint in node.taints}
     existing = pod["spec"].get("tolerations") or []
@@ -419,20 +417,11 @@ def _propose_tolerations(scheduler: DryRunScheduler, target: str, pod: JsonObjec
         yield ProposedChange("toleration", target, f"spec.tolerations[{len(existing)}]", None, toleration, text, edit)
 
 
-def _propose_unblocking_changes(target: str, pod: JsonObject) -> Iterator[ProposedChange]:
+def _propose_unblocking_changes(pod: JsonObject) -> Iterator[ProposedChange]:
     """Yield changes that remove `schedulingGates` or `nodeName`, which make the scheduler skip a pod."""
-    spec = pod["spec"]
-    if spec.get("schedulingGates"):
-        gates = spec["schedulingGates"]
-        edit = partial(_with_spec, schedulingGates=None)
-        yield ProposedChange(
-            "scheduling", target, "spec.schedulingGates", gates, None, "remove the scheduling gates", edit
-        )
-    if spec.get("nodeName"):
-        edit = partial(_with_spec, nodeName=None)
-        yield ProposedChange(
-            "scheduling", target, "spec.nodeName", spec["nodeName"], None, "remove spec.nodeName", edit
-        )
+    for field, text in (("schedulingGates", "remove the scheduling gates"), ("nodeName", "remove spec.nodeName")):
+        if value := pod["spec"].get(field):
+            yield _propose_removal("scheduling", pod, (field,), field=field, before=value, text=text)
 
 
 def _propose_priority(scheduler: DryRunScheduler, pod: JsonObject) -> Iterator[ProposedChange]:
