@@ -193,7 +193,7 @@ async def _check_survival(parsed: argparse.Namespace, cluster: ClusterCopy, pred
     with show_progress_bar(len(cluster.state.nodes), "nodes") as progress:
         analysis = await analyze_failures(cluster, parsed.survive, progress, spared=_list_spared_nodes(parsed, cluster))
     analysis = replace(analysis, unplaced=tuple(failing))
-    problems = replace(prediction, placements=(), unstarted=0).list_problems()
+    problems = replace(prediction, placements=()).list_problems()
     cluster.warnings.add(Kind.ALREADY_PENDING, sorted(set(cluster.scheduler.cache.waiting).difference(failing)))
     text, document = capacity.render(parsed.profile, None, analysis, wide=parsed.output == "wide")
     return Answer(text, document, "yes" if analysis.is_survivable else "no", cluster.warnings, problems)

@@ -182,7 +182,6 @@ class Prediction:
         rejections: One line for each reason why the API server would reject an object.
         failures: Problems that neither a placement nor an outcome shows, such as a hook that cannot run.
         implied_failures: Further problems, which are not printed because a pod without a node may be their cause.
-        unstarted: Number of pods that get a node, but that its kubelet would not start.
         quota_rejections: Number of `rejections` that are due to an exceeded ResourceQuota.
     """
 
@@ -192,7 +191,6 @@ class Prediction:
     rejections: Sequence[str] = ()
     failures: Sequence[str] = ()
     implied_failures: Sequence[str] = ()
-    unstarted: int = 0
     quota_rejections: int = 0
 
     def list_failing_pods(self) -> list[str]:
@@ -205,8 +203,8 @@ class Prediction:
         problems = []
         if unplaced := sum(not placement.node for placement in self.placements):
             problems.append(f"{unplaced} of {total} pods would not be placed")
-        if self.unstarted:
-            problems.append(f"{self.unstarted} of {total} pods would not pass kubelet admission or not start")
+        if unstarted := sum(placement.result == "DoesNotStart" for placement in self.placements):
+            problems.append(f"{unstarted} of {total} pods would not pass kubelet admission or not start")
         problems += [f"the rollout of {outcome.name} would be stuck" for outcome in self.outcomes if outcome.stuck]
         return [*problems, *self.failures]
 

@@ -5,7 +5,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass
 
 from kube32_sim.apimachinery.group_resources import API_SERVICES, CRD_KIND, INGRESSES, PODS, SERVICES
-from kube32_sim.apimachinery.meta import get_namespace_and_name, get_nested
+from kube32_sim.apimachinery.meta import get_namespace_and_name, get_nested, list_or_empty
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_ready
 from kube32_sim.apiserver.admission.webhook.configuration import MUTATING, VALIDATING
@@ -254,8 +254,7 @@ def _iter_route_services(route: JsonObject) -> Iterator[tuple[str, str]]:
 
 def _list_objects(obj: JsonObject, path: str) -> list[JsonObject]:
     """Return the objects in a list of a custom resource, which no schema may have validated."""
-    items = get_nested(obj, path)
-    return [item for item in items if isinstance(item, dict)] if isinstance(items, list) else []
+    return [item for item in list_or_empty(get_nested(obj, path)) if isinstance(item, dict)]
 
 
 def _list_ingress_services(ingress: JsonObject) -> list[str]:

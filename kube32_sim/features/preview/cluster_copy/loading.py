@@ -1,7 +1,7 @@
 """Write a cluster's objects directly into the store of its copy, and stand in for those that could not be read."""
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
 from contextlib import suppress
 
 import orjson
@@ -165,10 +165,8 @@ class StateLoader:
                 self._collect(obj)
         for node in self._state.nodes:
             self._add("Node", self._complete_node(node))
-        for number, pod in enumerate(self._state.pods, 1):
+        async for pod in _iter_cooperatively(self._state.pods):
             self._add("Pod", self._complete_pod(pod))
-            if number % YIELD_EVERY == 0:
-                await yield_to_loop()
         planned = dict(_iter_planned_workloads(manifests))
         self._sample_injections()
         # `adopt_pods` stores a planned workload without validation, so leave out those that would crash a controller.
@@ -457,15 +455,13 @@ class StateLoader:
     async def _store_kinds(self, kinds: Iterable[str]) -> None:
         store = self._registry.store
         for kind in kinds:
-            for number, obj in enumerate(self._objects[kind].values(), 1):
+            async for obj in _iter_cooperatively(self._objects[kind].values()):
                 resource_type = self._find_type(obj)
                 # Skip a cluster-scoped object that exists already, such as the APIService that was created for a CRD.
                 if resource_type is not None and not store.get(resource_type.group_resource, get_name(obj)):
                     stored = await self._store(resource_type, obj)
                     if not _is_at_rest(kind, obj):
                         self._result.active[stored.group_resource][stored.key] = None
-                if number % YIELD_EVERY == 0:
-                    await yield_to_loop()
 
     async def _store_nodes_and_pods(self, cache: SchedulerCache) -> None:
         pods = list(self._objects["Pod"].values())
@@ -477,7 +473,7 @@ class StateLoader:
         entries.sort(key=lambda entry: get_revision(entry[1]))
         revisions = {}
         unsettled_nodes = {get_name(node) for node in self._state.nodes if not _is_node_at_rest(node)}
-        for number, (resource_type, obj) in enumerate(entries, 1):
+        async for resource_type, obj in _iter_cooperatively(entries):
             stored = await self._store(resource_type, obj)
             revisions[stored.uid] = stored.revision
             if resource_type is POD and is_indexed_pod(obj):
@@ -495,12 +491,8 @@ class StateLoader:
                 self._result.active[POD.group_resource][stored.key] = None
                 if obj["spec"].get("nodeName") and not is_terminating(obj):
                     self._result.starting_pods.add(stored.uid)
-            if number % YIELD_EVERY == 0:
-                await yield_to_loop()
-        for number, pod in enumerate(pods, 1):
+        async for pod in _iter_cooperatively(pods):
             cache.put_pod(pod, revisions[pod["metadata"]["uid"]])
-            if number % YIELD_EVERY == 0:
-                await yield_to_loop()
 
     def _is_stuck_starting(self, pod: JsonObject) -> bool:
         """Return whether a pod has been starting for a long time, and no manifest provides an object that it needs.
@@ -523,6 +515,13 @@ class StateLoader:
         metadata = content["metadata"]
         key = get_storage_key(resource_type, metadata.get("namespace", ""), metadata["name"])
         return (await self._registry.store.create(resource_type.group_resource, key, content)).stored
+
+
+async def _iter_cooperatively[T](items: Iterable[T]) -> AsyncIterator[T]:
+    for number, item in enumerate(items, 1):
+        yield item
+        if number % YIELD_EVERY == 0:
+            await yield_to_loop()
 
 
 def _get_key(namespace: str, reference: Reference) -> tuple[str, str]:

@@ -4,7 +4,8 @@ Names and messages are untrusted. Tables escape unprintable characters, and JSON
 """
 
 import json
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from functools import cache
 
 from kube32_sim.apimachinery.output.terminal import escape_unprintable, format_names, format_table, pluralize
 from kube32_sim.apimachinery.serializer import yamltext
@@ -149,8 +150,10 @@ def _format_reason(result: NodeResult, placement: Placement) -> str:
 
 def build_document(prediction: Prediction, profile: str) -> JsonObject:
     """Build the SchedulingPreview object. Do not modify it, because equal node results share one dict."""
-    cache = _ResultObjectCache()
-    status: JsonObject = {"placements": [_serialize_placement(placement, cache) for placement in prediction.placements]}
+    serialize_result = cache(_serialize_node_result)
+    status: JsonObject = {
+        "placements": [_serialize_placement(placement, serialize_result) for placement in prediction.placements]
+    }
     if problems := prediction.list_all_problems():
         status["problems"] = problems
     if prediction.outcomes:
@@ -165,17 +168,7 @@ def build_document(prediction: Prediction, profile: str) -> JsonObject:
     }
 
 
-class _ResultObjectCache(dict[int, JsonObject]):
-    """Serialized node results by object identity. Identical pods share most of their results."""
-
-    def serialize(self, result: NodeResult) -> JsonObject:
-        obj = self.get(id(result))
-        if obj is None:
-            obj = self[id(result)] = _serialize_node_result(result)
-        return obj
-
-
-def _serialize_placement(placement: Placement, cache: _ResultObjectCache) -> JsonObject:
+def _serialize_placement(placement: Placement, serialize_result: Callable[[NodeResult], JsonObject]) -> JsonObject:
     """Serialize a placement. Empty optional fields are omitted, but `node` and `score` become null."""
     pod = placement.pod
     obj: JsonObject = {"pod": pod.name, "namespace": pod.namespace}
@@ -194,7 +187,7 @@ def _serialize_placement(placement: Placement, cache: _ResultObjectCache) -> Jso
             for victim in placement.victims
         ]
     if placement.node_results:
-        obj["nodes"] = list(map(cache.serialize, placement.node_results))
+        obj["nodes"] = list(map(serialize_result, placement.node_results))
     if placement.omitted:
         obj["nodesOmitted"] = placement.omitted
     return obj

@@ -162,7 +162,6 @@ class Application:
             rejections=applier.rejections,
             failures=failures,
             implied_failures=() if are_all_placed else controller_errors,
-            unstarted=reporter.unstarted,
             quota_rejections=applier.quota_rejections,
         )
 

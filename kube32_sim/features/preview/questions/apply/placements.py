@@ -38,9 +38,6 @@ class PlacementReporter:
     Args:
         workloads: The manifest of each applied workload.
         ignored_failures: UIDs of controllers that could not create pods even before. They count only if applied.
-
-    Attributes:
-        unstarted: Number of pods that got a node but would not start.
     """
 
     def __init__(
@@ -51,7 +48,6 @@ class PlacementReporter:
         self._log = cluster.experiment.log
         self._workloads = workloads
         self._ignored_failures = ignored_failures
-        self.unstarted = 0
 
     def list_placements(self) -> list[Placement]:
         """Return a placement for each pod that needed a node, followed by those that could not be created."""
@@ -255,7 +251,6 @@ class PlacementReporter:
             return ""
         if node in self._cluster.loaded.down_nodes:
             problem = "the node is not Ready"
-        self.unstarted += 1
         # A kubelet sets the reason of the pod itself only if it refuses to keep the pod.
         if pod["status"].get("reason"):
             return f"{node} rejects the pod: {problem}"

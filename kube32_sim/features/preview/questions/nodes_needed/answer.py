@@ -198,7 +198,7 @@ async def _describe(
     cluster: ClusterCopy, outcome: Outcome, assessment: Assessment, failures: Failures | None
 ) -> NodesNeeded:
     """Run the checks that the trials of the search leave out, and give the reasons why pods do not run."""
-    problems = replace(await outcome.check_further(), placements=(), unstarted=0).list_problems()
+    problems = replace(await outcome.check_further(), placements=()).list_problems()
     problems += await check_containers(cluster, [item.final_pod for item in assessment.others if item.would_run])
     placements = assessment.placements
     report_reasons(cluster, placements.values())

@@ -98,7 +98,7 @@ def assess(cluster: ClusterCopy, plan: Plan, outcome: Outcome) -> Assessment:
     lost = [*outcome.unreplaced, *(victim.pod for victim in outcome.victims if victim.phase != "Pending")]
     unplaced = list(dict.fromkeys((*failing, *lost)))
     without_room = sum(key in lost or _lacks_room(cluster, key) for key in unplaced)
-    failures = replace(prediction, placements=(), unstarted=0).list_problems()
+    failures = replace(prediction, placements=()).list_problems()
     return Assessment(plan, _list_additions(cluster, plan), placements, others, unplaced, without_room, failures)
 
 
