@@ -35,12 +35,15 @@ class _Pod(NamedTuple):
     spec: PodSpec
 
 
-def list_order_dependent_workloads(cluster: ClusterCopy, *, in_turn: Sequence[Workload] = ()) -> list[Workload]:
+def list_order_dependent_workloads(
+    cluster: ClusterCopy, *, in_turn: Sequence[Workload] = (), displaced: Collection[str] = ()
+) -> list[Workload]:
     """Return the workloads that run more or fewer pods if the experiment's pods are scheduled in another order.
 
-    With `in_turn`, the only other order is that of these workloads.
+    With `in_turn`, the only other order is that of these workloads. `displaced` has the UIDs of the pods that have lost
+    their nodes, because kube32 does not replace the pods of a failed node, but binds them again if it can.
     """
-    results = _try_orders(cluster, in_turn)
+    results = _try_orders(cluster, in_turn, displaced)
     return sorted({workload for result in results for workload in (result - results[0]) + (results[0] - result)})
 
 
@@ -56,13 +59,15 @@ def is_room_tight(cluster: ClusterCopy) -> bool:
     return not all(_fits_twice(cluster, pod.key, pod.get_object()) for pod in created if not pod.deleting)
 
 
-def _try_orders(cluster: ClusterCopy, in_turn: Sequence[Workload]) -> list[Counter[Workload]]:
+def _try_orders(
+    cluster: ClusterCopy, in_turn: Sequence[Workload], displaced: Collection[str] = ()
+) -> list[Counter[Workload]]:
     """Count the pods without room in the copy's order, and then in others. Return [] if the order cannot matter."""
     store = cluster.store
     cache = cluster.scheduler.cache
     log = cluster.experiment.log
-    # kube32 does not replace the pods of a failed node, but binds them again.
-    changed = filter(None, map(store.get_by_uid, {**log.created, **log.decisions}))
+    unbound = (uid for uid in displaced if (pod := store.get_by_uid(uid)) and pod.key in cache.waiting)
+    changed = filter(None, map(store.get_by_uid, (*log.created, *log.decisions, *unbound)))
     objects = {stored.key: stored.get_object() for stored in changed if not stored.deleting}
     workloads = {key: find_workload(store, pod) for key, pod in objects.items()}
     if len(set(workloads.values())) < 2:
@@ -104,7 +109,7 @@ def _fit_in_any_order(cluster: ClusterCopy, pods: Sequence[_Pod]) -> bool:
     """
     cache = cluster.scheduler.cache
     nodes = cache.table.nodes
-    if any(map(cache.is_board, nodes)) or any(_reaches_beyond_its_node(pod.obj["spec"]) for pod in pods):
+    if any(map(cache.is_board, nodes)) or any(reaches_beyond_its_node(pod.obj["spec"]) for pod in pods):
         return False
     with cache.transaction():
         for entry in filter(None, (cache.get_assigned_pod(pod.key) for pod in pods)):
@@ -114,7 +119,8 @@ def _fit_in_any_order(cluster: ClusterCopy, pods: Sequence[_Pod]) -> bool:
         return all(len(nodes) - len(rejected) >= len(pods) for rejected in rejections)
 
 
-def _reaches_beyond_its_node(spec: JsonObject) -> bool:
+def reaches_beyond_its_node(spec: JsonObject) -> bool:
+    """Return whether a pod's place can depend on, or decide, what the pods of other nodes do."""
     has_claim = any("persistentVolumeClaim" in item or "ephemeral" in item for item in spec.get("volumes") or ())
     return has_claim or any(map(spec.get, ("affinity", "topologySpreadConstraints", "resourceClaims")))
 

@@ -9,9 +9,12 @@ largest number of pods instead of bisecting.
 
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from functools import cache
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node
 from kube32_sim.features.preview.questions.how_many.capacity import CapacityPlanner
+from kube32_sim.features.preview.questions.pod_order import reaches_beyond_its_node
 from kube32_sim.features.preview.questions.survive import (
     DomainFailure,
     FailureAnalysis,
@@ -21,6 +24,7 @@ from kube32_sim.features.preview.questions.survive import (
 from kube32_sim.features.preview.scheduling.dry_run import BoundPod, DryRunScheduler
 from kube32_sim.features.preview.warnings import Kind
 from kube32_sim.kestrel.filters import passes_static_filters
+from kube32_sim.kestrel.models import PodSpec
 from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
 from kube32_sim.scheduler.kestrel.translation.unsupported import find_pinned_node
 
@@ -69,15 +73,22 @@ class NodeFailureAnalyzer:
         for bound_pod in bound_pods:
             self._new_pods.setdefault(bound_pod.node, []).append(bound_pod)
         self._capacity_check = CapacityPrecheck(scheduler, bound_pods)
+        # A kubelet may refuse a pod that passes the filters, if it is a board's or if the scheduler is not Kubernetes'.
+        self._do_filters_decide = scheduler.is_upstream and not any(
+            map(scheduler.cache.is_board, scheduler.table.nodes)
+        )
+        self._list_feasible_nodes = cache(self._run_filters)
 
     def remove_pods(self, bound_pods: Sequence[BoundPod]) -> None:
         """Remove pods from the scheduler. They must be the most recently placed of the new pods."""
+        self._list_feasible_nodes.cache_clear()
         for bound_pod in reversed(bound_pods):
             self._scheduler.remove(bound_pod)
             self._new_pods[bound_pod.node].pop()
             self._capacity_check.adjust_count(bound_pod, -1)
 
     def restore_pods(self, bound_pods: Sequence[BoundPod]) -> None:
+        self._list_feasible_nodes.cache_clear()
         for bound_pod in bound_pods:
             self._scheduler.add(bound_pod)
             self._new_pods.setdefault(bound_pod.node, []).append(bound_pod)
@@ -106,6 +117,8 @@ class NodeFailureAnalyzer:
         displaced = sorted(
             self._list_movable_pods(nodes), key=lambda bound_pod: -(bound_pod.obj["spec"].get("priority") or 0)
         )
+        if self._do_filters_decide and all(self._is_sure_of_room(pod.obj, nodes, len(displaced)) for pod in displaced):
+            return DomainFailure(domain, nodes, len(displaced), ())
         stranded = []
         with scheduler.cache.transaction():
             for bound_pod in displaced:
@@ -118,6 +131,15 @@ class NodeFailureAnalyzer:
                     if len(stranded) == max_stranded:
                         break
         return DomainFailure(domain, nodes, len(displaced), tuple(stranded))
+
+    def _is_sure_of_room(self, pod: JsonObject, lost: Sequence[str], displaced: int) -> bool:
+        """Return whether a pod has more nodes to choose from than the other displaced pods can take from it."""
+        feasible = self._list_feasible_nodes(self._scheduler.get_spec(pod))
+        return len(feasible.difference(lost)) >= displaced and not reaches_beyond_its_node(pod["spec"])
+
+    def _run_filters(self, spec: PodSpec) -> set[str]:
+        nodes = self._scheduler.table.nodes
+        return nodes.keys() - self._scheduler.algorithm.run_filters(spec, nodes.values())
 
     def _list_movable_pods(self, nodes: Sequence[str]) -> Iterator[BoundPod]:
         """Yield the reschedulable pods on these nodes: existing pods by node and age, and then new pods."""
