@@ -158,6 +158,30 @@ def test_check_of_containers_does_not_give_a_named_pin_to_a_replica_that_it_skip
     assert result.exit_code == 0
 
 
+def test_check_of_containers_does_not_give_a_named_pin_to_an_existing_pod(preview):
+    def build_led(memory):
+        return as_deployment(named_pod("led", containers=claiming({"esp32.io/gpio-4": "1", "memory": memory})))
+
+    any_pins = workload("any", 2, containers=claiming({"esp32.io/gpio": "3"}))
+    with run_cluster(ONE_BOARD, build_led("8Ki"), any_pins) as cluster:
+        result = preview(cluster, [build_led("9Ki")])
+        apply(cluster, build_led("9Ki"))
+        assert list_unready(cluster) == []
+    assert result.exit_code == 0, result.stderr
+
+
+@pytest.mark.parametrize("options", [(), ("--strict",)], ids=["default", "strict"])
+@pytest.mark.parametrize("build", [dict, as_deployment], ids=["pod", "deployment"])
+def test_board_that_refuses_the_hardware_of_a_pod_is_named_instead_of_an_exit_code(preview, build, options):
+    containers = [item | {"image": "wasm://embedded/echo"} for item in claiming({"esp32.io/gpio-4": "1"})]
+    with run_cluster(ONE_BOARD, named_pod("led", containers=containers)) as cluster:
+        result = preview(cluster, [build(named_pod("relay", containers=containers))], *options)
+    assert result.exit_code == 1
+    (placement,) = status_of(result)["placements"]
+    assert placement["note"].startswith("esp32-0 rejects the pod: CapabilityAdmissionFailed")
+    assert "would exit" not in result.stderr
+
+
 # --nodes-needed
 
 TOO_LATE_FOR_NEW_NODES = {
@@ -408,3 +432,13 @@ def test_explain_says_if_another_replica_waits_on_its_board(preview, limit, unre
         apply(cluster, *manifests)
         assert len(list_unready(cluster)) == unready
     assert find_change(result, "board").get("stillPending", 0) == unready - 1
+
+
+def test_failure_that_strands_a_pod_of_kube32_only_in_some_orders_names_the_race(preview):
+    """The two spare boards have room for the large pod only if both small ones go to the same board."""
+    boards = [with_metadata(node(name, "esp32-s3"), labels={"topology.kubernetes.io/zone": "a"}) for name in "abc"]
+    with run_cluster({"nodes": 0}, *boards, deployment("first", 2, 100), deployment("second", 1, 200)) as cluster:
+        apply(cluster, node("spare-0", "esp32-s3"), node("spare-1", "esp32-s3"))
+        result = preview(cluster, [], "--survive", "zone")
+    assert result.exit_code == 1
+    assert "replacements race for the remaining room" in result.stderr

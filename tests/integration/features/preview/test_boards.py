@@ -3,6 +3,10 @@
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.cluster.preview import PreviewControlPlane
+from kube32_sim.features.preview.cluster_copy.opening import open_copy
+from kube32_sim.features.preview.questions.apply.containers import check_containers
+from kube32_sim.features.preview.questions.apply.prediction import predict
 from kube32_sim.features.preview.results import CandidatePod
 from kube32_sim.features.preview.scheduling.boards import release_pods
 from kube32_sim.features.preview.scheduling.profiles import create_dry_run
@@ -156,6 +160,16 @@ def test_pod_of_a_search_holds_its_pin_until_it_is_rolled_back() -> None:
         assert scheduler.schedule(pod_claiming("a", gpio_5="1")).node == "b0"
         assert "GPIO 5 already claimed by default/a" in scheduler.schedule(pod_claiming("b", gpio_5="1"))
     assert scheduler.schedule(pod_claiming("b", gpio_5="1")).node == "b0"
+
+
+async def test_check_of_containers_calls_a_refusal_of_hardware_by_its_name() -> None:
+    pod = objects.with_kind("Pod", unstored_pod("second", gpio_5="1"))
+    state = ClusterState([board("b0")], [pod_claiming("first", "b0", gpio_5="1")])
+    async with open_copy(state, "kube32", PreviewControlPlane) as copy:
+        (placement,) = (await predict(copy, to_manifests(pod))).placements
+        (failure,) = await check_containers(copy, [placement.final_pod])
+    assert failure.startswith("Pod/second: its board would refuse a pod: ")
+    assert failure.endswith("GPIO 5 already claimed by default/first")
 
 
 async def test_pod_with_node_name_bypasses_scheduler_and_uses_resources() -> None:

@@ -6,7 +6,7 @@ and then fails.
 
 import re
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import chain
 from typing import NamedTuple
 
@@ -19,14 +19,14 @@ from kube32_sim.apis.core.pod.state import is_active, is_ready, list_container_s
 from kube32_sim.apis.sim.annotations import is_job_or_hook_pod
 from kube32_sim.apis.sim.container_behaviors import matches_node, parse_container_behavior
 from kube32_sim.client import CONTAINER_BEHAVIORS
-from kube32_sim.features.boards.hints import uses_hardware
 from kube32_sim.features.preview.cluster_copy.change_log import find_workload, list_workload_pods
 from kube32_sim.features.preview.cluster_copy.gaps import MAX_RESTARTS
-from kube32_sim.features.preview.cluster_copy.pod_roles import describe_startup_problem, fingerprint_pod
+from kube32_sim.features.preview.cluster_copy.pod_roles import describe_startup_problem, fingerprint_pod, is_driver_pod
 from kube32_sim.features.preview.cluster_copy.running import MAX_JOB_BACKOFF, STARTUP_PERIOD, ClusterCopy
 from kube32_sim.features.preview.results import Workload
 from kube32_sim.features.preview.source.references import iter_references
 from kube32_sim.features.preview.warnings import Kind
+from kube32_sim.kubelet.board.firewall import read_claims
 from kube32_sim.kubelet.state.rejection import CAPABILITY_FAILURE
 from kube32_sim.storage.objects import StoredObject
 
@@ -82,16 +82,30 @@ async def find_container_problems(cluster: ClusterCopy, pods: Iterable[JsonObjec
         return []
 
     keys_to_watch = dict.fromkeys(chain.from_iterable(watched.values()))
-    # A board does not report which pins it gave to a pod that claims them by count. So a pod that kept running could
-    # get the pin that a restarted one claims by name.
-    new_pods = chain.from_iterable(by_workload.values())
-    in_the_way = [pod for pod in new_pods if pod.key not in keys_to_watch and uses_hardware(pod.get_object()["spec"])]
-    async with cluster.trial(watched_pods=keys_to_watch, without_pods=[pod.key for pod in in_the_way]):
+    async with cluster.trial(watched_pods=keys_to_watch, without_pods=_list_pods_in_the_way(cluster, keys_to_watch)):
         await cluster.clock.advance(STARTUP_PERIOD)
         for workload, keys in watched.items():
             found = _collect_problems(cluster, workload, keys)
             problems += (item._replace(workload=equal) for equal in (workload, *copies[workload]) for item in found)
     return problems
+
+
+def _list_pods_in_the_way(cluster: ClusterCopy, watched: Collection[str]) -> list[str]:
+    """Return the keys of the other pods that could get a pin that a watched pod claims by name when it starts again.
+
+    A board does not report which pins it gave to a pod that claims them by count, so its new kubelet chooses afresh.
+    """
+    store = cluster.store
+    specs = (pod.get_object()["spec"] for key in watched if (pod := store.get(PODS, key)))
+    boards = sorted({spec["nodeName"] for spec in specs if read_claims(spec).named})
+    others = (
+        pod for board in boards for pod in store.list_by_field(PODS, "spec.nodeName", board) if pod.key not in watched
+    )
+    return [
+        pod.key
+        for pod in others
+        if read_claims(pod.get_object()["spec"]).counts and not is_driver_pod(pod.get_object())
+    ]
 
 
 async def check_containers(cluster: ClusterCopy, pods: Iterable[JsonObject]) -> list[str]:
