@@ -88,6 +88,7 @@ BENCHMARKS: dict[str, Benchmark] = {
     "profiles": profiles.compare_profiles,
     "rbac": rbac.measure_decisions,
     "preview-api": previews.measure_previews,
+    "preview-questions": previews.measure_questions,
     "durable": durability.measure_durable_writes,
     "durable-start": durability.measure_durable_startup,
     "stalls": stalls.measure_stalls,

@@ -1,6 +1,11 @@
-"""Benchmark the preview API for a small change to a large cluster, and for a large change to a small one."""
+"""Benchmark the preview API for small and large changes, and the capacity questions of the command."""
 
-from collections.abc import Iterator
+import asyncio
+import resource
+import subprocess
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from tempfile import TemporaryDirectory
 
 import orjson
 
@@ -8,7 +13,8 @@ from benchmarks.bodies import CONFIG_MAPS, NODES, PODS, build_config_map, build_
 from benchmarks.clock import build_deployment
 from benchmarks.load import drive, encode_request, send_request
 from benchmarks.measurement import Bench, Measurement
-from benchmarks.processes import Process
+from benchmarks.processes import ROOT, Process, build_environment, find_interpreter
+from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
 
 PREVIEWS = "/apis/sim.kube32.io/v1alpha1/schedulingpreviews"
@@ -89,3 +95,79 @@ async def measure_previews(bench: Bench) -> list[Measurement]:
         Measurement("preview-api", title, simulated, "ms", ONE_POD_GOAL, note=f"kestrel profile {kestrel:.1f} ms"),
         Measurement("preview-many", f"preview of {pods:,} new pods, 30 nodes", many, "ms", MANY_PODS_GOAL),
     ]
+
+
+def build_workload(name: str, replicas: int, cpu: str) -> JsonObject:
+    labels = {"app": name}
+    container = {"name": "main", "image": "app:1", "resources": {"requests": {"cpu": cpu, "memory": "256Mi"}}}
+    template = {"metadata": {"labels": labels}, "spec": {"containers": [container]}}
+    spec = {"replicas": replicas, "selector": {"matchLabels": labels}, "template": template}
+    return {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": name}, "spec": spec}
+
+
+def run_command(*arguments: str | Path, expected: str = "") -> float:
+    """Return the CPU seconds of a kube32-sim command, after checking that it prints the `expected` text."""
+    before = resource.getrusage(resource.RUSAGE_CHILDREN)
+    command = [find_interpreter(ROOT), "-P", "-m", "kube32_sim", *map(str, arguments)]
+    result = subprocess.run(command, env=build_environment(ROOT), capture_output=True, text=True, check=False)
+    after = resource.getrusage(resource.RUSAGE_CHILDREN)
+    if expected not in result.stdout:
+        raise RuntimeError(f"expected {expected!r} in the output: {result.stdout[:500]}{result.stderr[:500]}")
+    return after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
+
+
+def save_cluster(path: Path, nodes: int, workloads: Sequence[JsonObject]) -> None:
+    """Save the snapshot of Linux nodes with four CPUs each that run the workloads."""
+    with Cluster(clock="virtual", profile="kubernetes", nodes=nodes) as cluster:
+        cluster.advance(5)
+        cluster.apply(workloads)
+        cluster.advance(20)
+        run_command("snapshot", "save", path, "--server", cluster.url)
+
+
+def save_manifests(path: Path, *workloads: JsonObject) -> None:
+    path.write_bytes(orjson.dumps({"apiVersion": "v1", "kind": "List", "items": workloads}))
+
+
+def ask_questions(folder: Path, *, scale: int) -> list[Measurement]:
+    """Ask the capacity questions. At a `scale` of 10, the clusters have 40 and 150 nodes."""
+    full, roomy, app, one = (folder / name for name in ("full.jsonl", "roomy.jsonl", "app.json", "one.json"))
+    agent = build_workload("agent", 1, "100m") | {"kind": "DaemonSet"}
+    del agent["spec"]["replicas"]
+    large = (build_workload(f"a{index}", 10, ("500m", "700m", "900m")[index % 3]) for index in range(2 * scale))
+    small = (build_workload(f"a{index}", 5, ("200m", "500m", "700m")[index % 3]) for index in range(9 * scale))
+    save_cluster(full, 4 * scale, [agent, *large])
+    save_cluster(roomy, 15 * scale, list(small))
+    sizes = (("x", 3, "1"), ("y", 2, "1500m"), ("z", 1, "300m"))
+    save_manifests(app, *(build_workload(name, replicas * scale, cpu) for name, replicas, cpu in sizes))
+    save_manifests(one, build_workload("x", 1, "1"))
+
+    def ask(name: str, title: str, *arguments: str | Path, expected: str) -> Measurement:
+        return Measurement(name, title, run_command("preview", *arguments, expected=expected), "s", note="CPU time")
+
+    too_much = ("--nodes", full, "-f", app)
+    return [
+        ask(
+            "preview-explain",
+            f"--explain for a file that does not fit, {4 * scale} nodes",
+            *(*too_much, "--explain", f"y-{2 * scale - 1}"),
+            expected="does not fit",
+        ),
+        ask(
+            "preview-nodes",
+            f"--nodes-needed for that file, {4 * scale} nodes",
+            *(*too_much, "--nodes-needed"),
+            expected="All pods fit with",
+        ),
+        ask(
+            "preview-survive",
+            f"--how-many --survive node, {15 * scale} nodes, {9 * scale} Deployments",
+            *("--nodes", roomy, "-f", one, "--how-many", "--survive", "node"),
+            expected="The cluster survives",
+        ),
+    ]
+
+
+async def measure_questions(bench: Bench) -> list[Measurement]:
+    with TemporaryDirectory() as folder:
+        return await asyncio.to_thread(ask_questions, Path(folder), scale=1 if bench.quick else 10)
