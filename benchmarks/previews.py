@@ -132,7 +132,7 @@ def save_manifests(path: Path, *workloads: JsonObject) -> None:
 def ask_questions(folder: Path, *, scale: int) -> list[Measurement]:
     """Ask the capacity questions. At a `scale` of 10, the clusters have 40 and 150 nodes."""
     full, roomy, app, one = (folder / name for name in ("full.jsonl", "roomy.jsonl", "app.json", "one.json"))
-    agent = build_workload("agent", 1, "100m") | {"kind": "DaemonSet"}
+    agent: JsonObject = build_workload("agent", 1, "100m") | {"kind": "DaemonSet"}
     del agent["spec"]["replicas"]
     large = (build_workload(f"a{index}", 10, ("500m", "700m", "900m")[index % 3]) for index in range(2 * scale))
     small = (build_workload(f"a{index}", 5, ("200m", "500m", "700m")[index % 3]) for index in range(9 * scale))

@@ -17,8 +17,9 @@ from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Kind, Warnings
 from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
 from kube32_sim.scheduler.kestrel.translation.objects import get_binding_sort_key
-from tests.integration.features.preview.helpers import create_placer
+from tests.integration.features.preview.helpers import create_placer, machine
 from tests.integration.features.preview.random_states import StateGenerator, random_state, template
+from tests.support import objects
 
 PROFILES = ("kube32", "kestrel")
 
@@ -99,7 +100,8 @@ def test_resilient_capacity_matches_brute_force(profile: str, domain_type: str) 
         domains = find_failure_domains(state, domain_type, Warnings())
         survived = brute_force_survivable_counts(state, new, domain_type, profile)
         assert result.rounds == (survived[-1] if survived else None), seed
-        assert result.is_survivable == bool(survived)
+        # The failures are those with one more round, if that limits the number.
+        assert result.is_survivable == (len(new) in survived)
         if result.rounds is not None and result.rounds < len(new):
             assert result.worst is not None
             assert result.worst.stranded
@@ -122,6 +124,15 @@ def test_stranded_pods_match_brute_force(profile: str) -> None:
             assert list(loss.stranded) == find_stranded(state, [], loss.nodes, profile), seed
             stranding_failures += bool(loss.stranded)
     assert stranding_failures > 10
+
+
+@pytest.mark.parametrize(("spare_nodes", "stranded"), [(2, ("default/p2",)), (3, ())])
+def test_displaced_pods_compete_for_the_nodes_that_each_could_use(spare_nodes, stranded) -> None:
+    spare = [machine(f"spare{index}", amounts={"cpu": "1", "pods": "10"}) for index in range(spare_nodes)]
+    pods = [objects.pod(f"p{index}", namespace="default", requests={"cpu": "1"}) for index in range(3)]
+    state = ClusterState([machine("a"), *spare], [{**pod, "spec": {**pod["spec"], "nodeName": "a"}} for pod in pods])
+    (loss,) = NodeFailureAnalyzer(create_dry_run(state, "kubernetes", []), {"a": ("a",)}, []).simulate_failures()
+    assert loss.stranded == stranded
 
 
 def test_zone_analysis_requires_zone_labels() -> None:
