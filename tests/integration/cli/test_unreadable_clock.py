@@ -45,7 +45,7 @@ def preview(cluster, run_cli, tmp_path):
     container = {"name": "app", "image": "app", "resources": {"requests": {"cpu": "1000"}}}
     path = tmp_path / "pod.json"
     path.write_text(json.dumps(pod_manifest(containers=[container])), encoding="utf-8")
-    return lambda: run_cli("preview", "--server", cluster.url, "-f", path)
+    return lambda *options: run_cli("preview", "--server", cluster.url, "-f", path, *options)
 
 
 @pytest.mark.parametrize("paths", [[CLOCK], [CLOCK, "/apis"]], ids=["clock", "clock-and-discovery"])
@@ -71,8 +71,21 @@ def test_save_fails_and_keeps_the_earlier_snapshot(cluster, run_cli, fail_reques
     assert path.read_bytes() == earlier
 
 
-@pytest.mark.parametrize(("code", "is_simulator"), [(403, True), (404, True), (403, False), (404, False), (502, False)])
-def test_absent_or_forbidden_clock_is_no_error(cluster, run_cli, preview, fail_requests, tmp_path, code, is_simulator):
+def test_preview_needs_a_profile_if_a_simulators_clock_is_forbidden(preview, fail_requests):
+    fail_requests(403, CLOCK)
+    result = preview()
+    assert result.exit_code == 1
+    assert "pass the --profile that the simulator has" in result.stderr
+    assert "Insufficient cpu" in preview("--profile", "kestrel").stdout
+
+
+def test_save_needs_no_access_to_the_clock(cluster, run_cli, fail_requests, tmp_path):
+    fail_requests(403, CLOCK)
+    assert run_cli("snapshot", "save", tmp_path / "snapshot.yaml", "--server", cluster.url).exit_code == 0
+
+
+@pytest.mark.parametrize(("code", "is_simulator"), [(404, True), (403, False), (404, False), (502, False)])
+def test_absent_clock_is_no_error(cluster, run_cli, preview, fail_requests, tmp_path, code, is_simulator):
     fail_requests(code, CLOCK, is_simulator=is_simulator)
     assert preview().exit_code == 0
     assert run_cli("snapshot", "save", tmp_path / "snapshot.yaml", "--server", cluster.url).exit_code == 0

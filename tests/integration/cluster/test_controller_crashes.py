@@ -19,7 +19,7 @@ from kube32_sim.cluster.controller_manager import ControllerManager
 from kube32_sim.cluster.controller_table import CONTROLLERS
 from kube32_sim.cluster.engine import Engine
 from kube32_sim.cluster.python_api.operations import ClusterOperations
-from kube32_sim.fault_kinds import API_FAULTS, LINUX_FAULT_KINDS, NODE_FAULTS, POD_FAULTS
+from kube32_sim.fault_kinds import API_FAULTS, BOARD_FAULT_KINDS, LINUX_FAULT_KINDS, NODE_FAULTS, POD_FAULTS
 from kube32_sim.kubelet.kubelet import Kubelet
 from kube32_sim.kubelet.node.status import NodeStatusManager
 from kube32_sim.kubelet.node_types import get_builtin_node_types
@@ -162,7 +162,7 @@ async def test_check_of_a_kubelet_does_not_pass_on_a_crashed_cluster(virtual_clu
 
 @pytest.mark.parametrize("profile", PROFILES)
 def test_faults_of_nodes_and_pods_are_not_crashes(profile):
-    unavailable = (*LINUX_FAULT_KINDS, "evict") if profile == "kube32" else ()
+    unavailable = (*LINUX_FAULT_KINDS, "evict") if profile == "kube32" else BOARD_FAULT_KINDS
     with Cluster(nodes=1, clock="virtual", profile=profile) as cluster:
         node = cluster.list("nodes")[0]["metadata"]["name"]
         for fault in (name for name in POD_FAULTS if name not in unavailable):
