@@ -148,6 +148,9 @@ async def test_every_pod_ends_in_one_reported_class(tmp_path, monkeypatch, quest
     report = audit.Audit.report
 
     def check_and_report(self, fates, reported):
+        if self._cluster is not cluster:  # A second copy tries other timings, and its warnings are not shown.
+            report(self, fates, reported)
+            return
         lost_nodes = ["a"] if question == "drain" else cluster.scope.failed_nodes
         check_classes(cluster, before, fates, lost_nodes)
         must_be_named.update(
