@@ -9,8 +9,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.preview.output.placements import NONE, Row, abbreviate_names
 from kube32_sim.features.preview.output.steps import serialize_steps
 from kube32_sim.features.preview.questions.explain.explanation import Explanation
-from kube32_sim.features.preview.questions.explain.pod_changes import ProposedChange
-from kube32_sim.features.preview.questions.plans.steps import ApplyManifests
+from kube32_sim.features.preview.questions.plans.steps import ApplyManifests, ProposedChange
 from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
 
 _MAX_WIDTH = 40  # longer values are truncated in tables

@@ -14,7 +14,8 @@ from kube32_sim.features.preview.cluster_copy.opening import open_copy
 from kube32_sim.features.preview.questions.apply.placements import PlacementReporter
 from kube32_sim.features.preview.questions.explain.actions import apply_changes
 from kube32_sim.features.preview.questions.explain.explanation import Explanation, explain_placement, iter_headroom
-from kube32_sim.features.preview.questions.explain.pod_changes import CHANGE_KINDS, ProposedChange, propose_reductions
+from kube32_sim.features.preview.questions.explain.pod_changes import propose_reductions
+from kube32_sim.features.preview.questions.plans.steps import CHANGE_KINDS, ProposedChange
 from kube32_sim.features.preview.results import CandidatePod, PreviewError
 from kube32_sim.features.preview.scheduling.boards import release_pods
 from kube32_sim.features.preview.scheduling.profiles import create_dry_run

@@ -23,13 +23,13 @@ from kube32_sim.features.preview.cluster_copy.retries import postpone_retries, r
 from kube32_sim.features.preview.cluster_copy.running import MAX_JOB_BACKOFF, ClusterCopy
 from kube32_sim.features.preview.cluster_copy.stand_ins import build_twin
 from kube32_sim.features.preview.questions.apply.manifests import Applier, list_workloads
-from kube32_sim.features.preview.questions.explain.pod_changes import ProposedChange
 from kube32_sim.features.preview.questions.plans.steps import (
     AddNodes,
     ApplyManifests,
     DeletePods,
     MakeChanges,
     Plan,
+    ProposedChange,
     Step,
 )
 from kube32_sim.features.preview.questions.plans.timing import Timing

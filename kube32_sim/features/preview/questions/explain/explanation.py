@@ -28,7 +28,6 @@ from kube32_sim.features.preview.questions.explain.node_changes import (
     propose_pod_deletions,
 )
 from kube32_sim.features.preview.questions.explain.pod_changes import (
-    ProposedChange,
     compute_request_headroom,
     list_container_requests,
     list_reduction_steps,
@@ -39,6 +38,7 @@ from kube32_sim.features.preview.questions.explain.pod_changes import (
     with_move,
 )
 from kube32_sim.features.preview.questions.explain.trials import SuggestionTrials
+from kube32_sim.features.preview.questions.plans.steps import ProposedChange
 from kube32_sim.features.preview.results import Placement, Prediction
 from kube32_sim.features.preview.scheduling.boards import release_pods
 from kube32_sim.features.preview.scheduling.dry_run import DryRunScheduler

@@ -12,7 +12,8 @@ from kube32_sim.features.preview.cluster_copy.node_templates import NodeTemplate
 from kube32_sim.features.preview.cluster_copy.pod_roles import honors_deletion_cost, is_tied_to_node
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.cluster_copy.waiting_pods import list_waiting_pods
-from kube32_sim.features.preview.questions.explain.pod_changes import ProposedChange, propose_pod_changes
+from kube32_sim.features.preview.questions.explain.pod_changes import propose_pod_changes
+from kube32_sim.features.preview.questions.plans.steps import ProposedChange
 from kube32_sim.features.preview.scheduling.boards import find_node_type
 from kube32_sim.features.preview.scheduling.dry_run import BoundPod, DryRunScheduler
 from kube32_sim.features.preview.source.state import ClusterState

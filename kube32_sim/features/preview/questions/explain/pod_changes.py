@@ -13,8 +13,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod import REQUIRED
 from kube32_sim.apis.core.pod.requests import get_container_requests_or_limits
 from kube32_sim.apiserver.admission.plugins.wasm_overhead import set_overhead
-from kube32_sim.features.preview.cluster_copy.node_templates import NodeTemplate
-from kube32_sim.features.preview.questions.plans.steps import Plan
+from kube32_sim.features.preview.questions.plans.steps import ProposedChange
 from kube32_sim.features.preview.scheduling.dry_run import DryRunScheduler
 from kube32_sim.features.why.amounts import format_quantity
 from kube32_sim.kestrel.filters import find_untolerated_taint
@@ -23,78 +22,12 @@ from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_
 from kube32_sim.scheduler.kestrel.translation.resources import NANOS_PER_UNIT
 from kube32_sim.scheduler.kestrel.translation.unsupported import find_pinned_node
 
-CHANGE_KINDS = (
-    "move",
-    "request",
-    "selector",
-    "affinity",
-    "port",
-    "scheduling",
-    "toleration",
-    "uncordon",
-    "ready",
-    "priority",
-    "delete",
-    "board",
-)
-"""The kinds of change, from least to most disruptive."""
-_REPAIRABLE_TAINTS = tuple(f"node.kubernetes.io/{name}" for name in ("unschedulable", "not-ready", "unreachable"))
 _SEARCH_LIMIT = 2**50
 _MEBIBYTE = 2**20
 # A suggestion keeps at least this fraction of a request, because an application would hardly run with less.
 _MIN_REMAINING_FRACTION = 0.1
 # The number of amounts among which trials search for a request that suits all replicas.
 _REDUCTION_STEPS = 64
-
-
-@dataclass(frozen=True, slots=True)
-class ProposedChange:
-    """A proposed change to a pod or the cluster that is intended to make the pod fit.
-
-    Attributes:
-        target: The changed object, such as `pod/default/web` or `node/esp32-node-04`.
-        field: The field path, or "" if the whole object is added or deleted.
-        before, after: JSON values, or None if absent.
-        text: A description for the user.
-        edit: Returns a changed copy of the pod or of its template, which lacks what admission adds. None if the pod
-            stays as it is.
-        fixed_node, deleted_pod, new_node: The change to the cluster, if any.
-        moved_pod: `namespace/name` of the pod, if it waits on its board and must be deleted after the change.
-        reduction: The fraction of a request that is removed, from 0 to 1.
-        nodes: The nodes on which the pod then fits.
-        victims: `namespace/name` of the pods that would be preempted after the change.
-        helped, still_pending: How many of the workload's pods would then start, and how many would still not run.
-        plan: The steps that were tried.
-    """
-
-    kind: str
-    target: str
-    field: str
-    before: Any
-    after: Any
-    text: str
-    edit: Callable[[JsonObject], JsonObject] | None = None
-    reduction: float = 0.0
-    fixed_node: JsonObject | None = None
-    deleted_pod: JsonObject | None = None
-    new_node: NodeTemplate | None = None
-    moved_pod: str | None = None
-    nodes: tuple[str, ...] = ()
-    victims: tuple[str, ...] = ()
-    helped: int = 0
-    still_pending: int = 0
-    plan: Plan = ()
-
-    @property
-    def sort_key(self) -> tuple[int, float, int, str]:
-        """A key that sorts by kind, then by smallest reduction, then by most nodes."""
-        # Tolerating a cordon or a failed node is a workaround, so it comes after the repair of that node.
-        if self.kind == "toleration" and self.after["key"] in _REPAIRABLE_TAINTS:
-            return CHANGE_KINDS.index("ready"), 1.0, -len(self.nodes), self.text
-        return CHANGE_KINDS.index(self.kind), self.reduction, -len(self.nodes), self.text
-
-    def apply_to(self, pod: JsonObject) -> JsonObject:
-        return pod if self.edit is None else self.edit(pod)
 
 
 def propose_pod_changes(scheduler: DryRunScheduler, pod: JsonObject) -> Iterator[ProposedChange]:

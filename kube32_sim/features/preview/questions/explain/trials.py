@@ -23,9 +23,8 @@ from kube32_sim.features.preview.questions.explain.actions import (
     get_owner,
     list_replicas,
 )
-from kube32_sim.features.preview.questions.explain.pod_changes import ProposedChange
 from kube32_sim.features.preview.questions.plans.races import describe_race
-from kube32_sim.features.preview.questions.plans.steps import ApplyManifests, Plan
+from kube32_sim.features.preview.questions.plans.steps import ApplyManifests, Plan, ProposedChange
 from kube32_sim.features.preview.questions.plans.timing import DEFAULT_TIMING, Timing, list_timings
 from kube32_sim.features.preview.questions.plans.trial import carry_out
 from kube32_sim.features.preview.results import Placement, Prediction, Workload
