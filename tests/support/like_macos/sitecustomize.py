@@ -56,6 +56,7 @@ def _start_process(self: subprocess.Popen[Any], args: Any, *rest: Any, **options
 
 for _name in _MISSING_FROM_OS:
     vars(os).pop(_name, None)
+os.process_cpu_count = os.cpu_count  # As without `sched_getaffinity`, which the original calls.
 del sys.platform
 vars(sys)["__getattr__"] = _get_missing_sys_attribute
 sys.addaudithook(_deny_linux_facilities)
