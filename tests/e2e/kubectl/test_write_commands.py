@@ -194,6 +194,9 @@ def test_edit_saves_editor_changes(kubectl, web, tmp_path):
 @pytest.mark.slow
 def test_set_image_and_replace_update_deployment(kubectl, web):
     kubectl("set", "image", web, "web=web:2")
+    # kubectl reads the resourceVersion before it replaces an object, so a status update in between would conflict.
+    kubectl("rollout", "status", web)
+    until(lambda: len(kubectl.json("get", "pods")["items"]) == 1, "the old pod is gone")
     deployment = kubectl.json("get", web)
     assert deployment["spec"]["template"]["spec"]["containers"][0]["image"] == "web:2"
     deployment["spec"]["replicas"] = 4
