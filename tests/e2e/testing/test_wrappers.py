@@ -146,7 +146,7 @@ def test_script_is_refused_unless_its_test_has_asked_for_a_cluster(
     suite.write(test_it=HEADER + SMOKE)
     result = suite.run("--tb=short", *options)
     result.assert_outcomes(passed=5, failed=2)
-    reason = "a script ran kubectl * has not asked for a simulated cluster*"
+    reason = "a script gave your own kubeconfig * has not asked for a simulated cluster*"
     result.stdout.fnmatch_lines(["_* test_real_cluster _*", "*connection*refused*", "_* test_real_cluster_q*", reason])
     assert production.requests() == []
 
