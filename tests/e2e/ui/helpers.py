@@ -10,6 +10,11 @@ from tests.support.http import Http
 
 XSS = '<img src=x onerror="window.hurt=1"><script>window.hurt=2</script>"\'`${1}</li>&amp;'
 
+DELAY_REQUESTS = """
+    const realFetch = window.fetch;
+    const released = new Promise((resolve) => { window.release = resolve; });
+    window.fetch = (url, options) => released.then(() => realFetch(url, options));"""
+
 
 def open_page(browser: Browser, url: str, state: str = "live", *, query: str = "") -> Browser:
     browser.get(f"{url}/ui/?{query}" if query else f"{url}/ui/")

@@ -8,7 +8,15 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.ui.helpers import advance, open_page, set_fault, wait_for_text, wait_for_texts, watched_node
+from tests.e2e.ui.helpers import (
+    DELAY_REQUESTS,
+    advance,
+    open_page,
+    set_fault,
+    wait_for_text,
+    wait_for_texts,
+    watched_node,
+)
 from tests.support.browser import Browser
 from tests.support.fake_api import FakeApi
 from tests.support.http import Http
@@ -30,10 +38,6 @@ HOLD_REQUESTS = """
         }
         return response;
     };"""
-DELAY_REQUESTS = """
-    const realFetch = window.fetch;
-    const released = new Promise((resolve) => { window.release = resolve; });
-    window.fetch = (url, options) => released.then(() => realFetch(url, options));"""
 
 
 def wait_for_connection(browser: Browser, status: str) -> None:

@@ -7,8 +7,15 @@ from pathlib import Path
 import pytest
 from selenium.webdriver import Keys
 
-from tests.e2e.ui.helpers import advance, open_page, set_fault, wait_for_text, wait_for_texts, watched_node
-from tests.e2e.ui.test_freshness import DELAY_REQUESTS
+from tests.e2e.ui.helpers import (
+    DELAY_REQUESTS,
+    advance,
+    open_page,
+    set_fault,
+    wait_for_text,
+    wait_for_texts,
+    watched_node,
+)
 from tests.support.browser import Browser
 from tests.support.fake_api import FakeApi
 from tests.support.http import Http
