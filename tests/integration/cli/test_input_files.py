@@ -150,7 +150,7 @@ def test_only_a_snapshot_may_have_an_object_that_is_larger_than_a_manifest(tmp_p
 def test_dense_export_is_refused_by_its_memory_long_before_its_size(tmp_path, monkeypatch, item: str) -> None:
     monkeypatch.setattr(memory, "MAX_PARSING_MEMORY", 20 << 20)
     assert reader.read_snapshot([str(write(tmp_path / "sparse", CONFIG_MAP + " " * (10 << 20)))]).lines
-    with pytest.raises(CommandError, match=r"20 MiB of memory; use .* `kube32-sim snapshot save`"):
+    with pytest.raises(CommandError, match=r"20 MiB of memory; save a snapshot instead"):
         reader.read_snapshot([str(write(tmp_path / "dense", item * 100_000))])
 
 
