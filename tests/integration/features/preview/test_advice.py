@@ -3,7 +3,7 @@
 import pytest
 
 from tests.integration.features.preview.exports import bound_claim, failing, mounting, running, workload
-from tests.integration.features.preview.helpers import NODES, machine, quota, requesting, status_of
+from tests.integration.features.preview.helpers import HOSTNAME, NODES, machine, quota, requesting, status_of
 from tests.support.objects import config_map_manifest, named_pod, pod_manifest, sized_pod
 
 
@@ -59,9 +59,21 @@ def test_explain_suggests_the_change_that_removes_the_obstacle(preview_files, te
     assert text in [change["text"] for change in changes]
 
 
-def test_deletion_that_a_pending_pod_would_profit_from_does_not_hide_one_on_another_kind_of_node(preview_files):
-    nodes = [machine("a", {"rack": "1"}), machine("b", {"rack": "1"}), machine("c", {"rack": "2"})]
-    existing = [*nodes, *running("api", "abc", containers=requesting("3"))]
-    first = named_pod("first", containers=requesting("3"), nodeSelector={"rack": "1"})
+NEAR_CACHE = {"topologyKey": HOSTNAME, "labelSelector": {"matchLabels": {"app": "cache"}}}
+ONLY_ON_A = {
+    "label": {"nodeSelector": {"rack": "1"}},
+    "name": {"nodeSelector": {HOSTNAME: "a"}},
+    "neighbor": {"affinity": {"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [NEAR_CACHE]}}},
+}
+
+
+@pytest.mark.parametrize("constraint", ONLY_ON_A)
+def test_deletion_whose_room_another_pod_takes_does_not_hide_one_on_a_node_that_this_pod_cannot_use(
+    preview_files, constraint
+):
+    nodes = [machine("a", {"rack": "1" if constraint == "label" else "2"}), machine("b", {"rack": "2"})]
+    neighbors = [*running("cache", "a"), *running("queue", "b")] if constraint == "neighbor" else []
+    existing = [*nodes, *neighbors, *running("api", "ab", containers=requesting("3"))]
+    first = named_pod("first", containers=requesting("3"), **ONLY_ON_A[constraint])
     status = status_of(preview_files(existing, [first, named_pod("p", containers=requesting("3"))], "--explain", "p"))
-    assert [change["object"] for change in status["changes"] if change["kind"] == "delete"] == ["pod/default/api-2"]
+    assert [change["object"] for change in status["changes"] if change["kind"] == "delete"] == ["pod/default/api-1"]

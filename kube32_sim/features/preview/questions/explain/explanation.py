@@ -7,6 +7,7 @@ it is made in a copy of the cluster (`actions`, `trials`).
 from collections.abc import Awaitable, Callable, Hashable, Iterator, Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass, replace
+from functools import cached_property
 from itertools import islice
 
 from kube32_sim.apimachinery.group_resources import PODS
@@ -20,6 +21,7 @@ from kube32_sim.features.preview.cluster_copy.opening import reopen_copy
 from kube32_sim.features.preview.cluster_copy.pod_moves import needs_moving
 from kube32_sim.features.preview.cluster_copy.pod_roles import honors_deletion_cost
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
+from kube32_sim.features.preview.questions.equal_nodes import fingerprint_nodes
 from kube32_sim.features.preview.questions.explain.actions import apply_changes
 from kube32_sim.features.preview.questions.explain.node_changes import (
     propose_node_additions,
@@ -45,7 +47,6 @@ from kube32_sim.features.preview.scheduling.dry_run import DryRunScheduler
 from kube32_sim.features.preview.scheduling.profiles import create_dry_run
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Kind
-from kube32_sim.scheduler.cache import HOSTNAME_LABEL
 
 # An explanation makes at most this many suggestions of each of these kinds: uncordoning a node, making a node Ready and
 # deleting a pod.
@@ -222,19 +223,20 @@ class _ChangeSearch:
             found += await self._try(change)
         return found
 
-    def _get_effect(self, change: ProposedChange) -> Hashable:
-        """Return a value that is equal for the deletions of a ReplicaSet's pods that leave the same room on like nodes.
+    @cached_property
+    def _node_fingerprints(self) -> list[dict[str, Hashable]]:
+        """The fingerprints before and after the manifests. A deletion comes first, but a manifest may name a node."""
+        return [fingerprint_nodes(cluster) for cluster in {self._trials.cluster, self._cluster}]
 
-        Pending pods that take such room first would take it on each of these nodes, so one trial is enough to fail.
-        """
+    def _get_effect(self, change: ProposedChange) -> Hashable:
+        """Return a value that is equal for the deletions of a ReplicaSet's pods on interchangeable nodes."""
         pod = change.deleted_pod
         if pod is None or not honors_deletion_cost(pod):
             return change.text
-        node = self._scheduler.table.nodes[pod["spec"]["nodeName"]]
-        labels = frozenset(item for item in node.labels.items() if item[0] != HOSTNAME_LABEL)
+        nodes = (item.get(pod["spec"]["nodeName"], change.text) for item in self._node_fingerprints)
         # Scaling down removes pending and unready pods first, whatever the deletion cost of the others.
         rank = pod["status"].get("phase"), is_ready(pod)
-        return get_nested(get_controller_of(pod), "uid"), rank, node.free, node.taints, labels
+        return get_nested(get_controller_of(pod), "uid"), rank, *nodes
 
     async def _find_full_reduction(self, steps: Sequence[ProposedChange]) -> ProposedChange | None:
         """Return the last of the `steps` with which all replicas run.

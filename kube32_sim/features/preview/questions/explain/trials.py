@@ -74,7 +74,7 @@ class SuggestionTrials:
         manifests: Sequence[Manifest],
         prediction: Prediction,
     ) -> None:
-        self._cluster = cluster
+        self.cluster = cluster
         self._pod = pod
         self._manifests = manifests
         self._workload = find_workload(explained.store, pod)
@@ -91,7 +91,7 @@ class SuggestionTrials:
 
     def can_delete(self, pod: JsonObject) -> bool:
         """Return whether a pod is another workload's, exists before the manifests do, and frees uncontested room."""
-        store = self._cluster.store
+        store = self.cluster.store
         exists = store.get(PODS, get_namespaced_name(pod)) is not None
         is_own = find_workload(store, pod) == self._workload
         return exists and not is_own and pod["spec"]["nodeName"] not in self._contested_boards
@@ -111,7 +111,7 @@ class SuggestionTrials:
         adds_node = any(change.new_node for change in changes)
         results: dict[Timing, TrialResult] = {}
         lost = None
-        timings = timings or list_timings(self._cluster, plan, explained=self._workload)
+        timings = timings or list_timings(self.cluster, plan, explained=self._workload)
         # The change was proposed for the outcome of the default timing, so the others are likelier to rule it out.
         for timing in timings if adds_node else reversed(timings):
             key = tuple(change.text for change in changes), timing
@@ -125,14 +125,14 @@ class SuggestionTrials:
                 break
         if lost:
             if results and adds_node:
-                self.lost_race = self.lost_race or describe_race(self._cluster, next(iter(results)), lost)
+                self.lost_race = self.lost_race or describe_race(self.cluster, next(iter(results)), lost)
             return None
         ordered = [results[timing] for timing in timings]
         victims = dict.fromkeys(victim for result in ordered for victim in result.victims)
         return max(ordered, key=lambda result: result.still_pending)._replace(victims=tuple(victims))
 
     async def _try(self, changes: Sequence[ProposedChange], plan: Plan, timing: Timing) -> TrialResult | None:
-        cluster = self._cluster
+        cluster = self.cluster
         # Without a change, there is no new room to which pods could arrive in any order.
         baseline_timing = timing._replace(arrival=DEFAULT_TIMING.arrival, last=None)
         if baseline_timing not in self._baselines:
@@ -147,9 +147,9 @@ class SuggestionTrials:
     async def _measure_baseline(self, timing: Timing) -> Counter[Workload]:
         if not self._manifests:
             return Counter()
-        async with self._cluster.trial():
-            await carry_out(self._cluster, [ApplyManifests(self._manifests)], timing)
-            return self._count_other_workloads(self._cluster)
+        async with self.cluster.trial():
+            await carry_out(self.cluster, [ApplyManifests(self._manifests)], timing)
+            return self._count_other_workloads(self.cluster)
 
     def _count_other_workloads(self, cluster: ClusterCopy) -> Counter[Workload]:
         """Return the number of running pods of each other workload to which the unchanged manifests gave a node."""
@@ -158,11 +158,11 @@ class SuggestionTrials:
         return Counter({workload: sum(map(_runs, list_replicas(cluster, workload))) for workload in workloads})
 
     def _count_running_pods(self, workload: Workload) -> int:
-        return sum(map(_runs, list_replicas(self._cluster, workload)))
+        return sum(map(_runs, list_replicas(self.cluster, workload)))
 
     def _takes_room_of_others(self, changes: Sequence[ProposedChange], baseline: Counter[Workload]) -> bool:
         """Return whether a workload now runs fewer pods than with the manifests alone, and is not named for that."""
-        cluster = self._cluster
+        cluster = self.cluster
         log = cluster.experiment.log
         victims = (log.deleted[uid] for uid in log.preemptors if uid in log.deleted)
         deleted = (change.deleted_pod for change in changes if change.deleted_pod)
@@ -172,9 +172,7 @@ class SuggestionTrials:
     def _check_changes(self, changes: Sequence[ProposedChange]) -> None:
         """Raise _HarmfulChangeError if the steps before the manifests have done harm."""
         # A controller that could not create pods before the changes reports that again, through no fault of theirs.
-        created = [
-            item for item in PlacementReporter(self._cluster, {}).list_placements() if self._exists(item.pod.obj)
-        ]
+        created = [item for item in PlacementReporter(self.cluster, {}).list_placements() if self._exists(item.pod.obj)]
         is_harmful = self._has_done_harm(changes, created, allowed=Counter())
         if is_harmful or self._has_won_race_on_board() or self._is_failing_job():
             raise _HarmfulChangeError
@@ -182,7 +180,7 @@ class SuggestionTrials:
     async def _rehearse(
         self, changes: Sequence[ProposedChange], plan: Plan, timing: Timing, baseline: Counter[Workload]
     ) -> TrialResult | None:
-        cluster = self._cluster
+        cluster = self.cluster
         outcome = await carry_out(cluster, plan, timing, before_manifests=partial(self._check_changes, changes))
         prediction = outcome.prediction
         if self._manifests:
@@ -213,7 +211,7 @@ class SuggestionTrials:
 
         `allowed` counts the new pods that do not run without the changes either.
         """
-        cluster = self._cluster
+        cluster = self.cluster
         log = cluster.experiment.log
         if any(backend.name in cluster.experiment.outages - self._outages for backend in cluster.backends):
             return True
@@ -232,15 +230,15 @@ class SuggestionTrials:
 
         In a cluster, the Job goes on to its backoff limit, and then loses its running pods too.
         """
-        job = get_owner(self._cluster, self._workload) if self._workload.kind == "Job" else None
-        return job is not None and self._cluster.experiment.failed_pods[job.uid] >= MAX_FAILED_PODS
+        job = get_owner(self.cluster, self._workload) if self._workload.kind == "Job" else None
+        return job is not None and self.cluster.experiment.failed_pods[job.uid] >= MAX_FAILED_PODS
 
     def _has_won_race_on_board(self) -> bool:
         """Return whether a pod of the workload has started in freed room for which another workload's pod waits.
 
         A board retries its waiting pods periodically, so the other pod could as well have come first.
         """
-        cluster = self._cluster
+        cluster = self.cluster
         log = cluster.experiment.log
         freed = {pod["spec"].get("nodeName") for pod in log.deleted.values() if _runs(pod)}
         started = (pod for pod in self._list_replicas(cluster) if pod["metadata"]["uid"] in log.created and _runs(pod))
@@ -251,7 +249,7 @@ class SuggestionTrials:
         )
 
     def _exists(self, pod: JsonObject) -> bool:
-        return self._cluster.store.get(PODS, get_namespaced_name(pod)) is not None
+        return self.cluster.store.get(PODS, get_namespaced_name(pod)) is not None
 
     def _list_replicas(self, cluster: ClusterCopy) -> list[JsonObject]:
         return list_replicas(cluster, self._workload)
@@ -266,7 +264,7 @@ class SuggestionTrials:
 
     def _find_node(self, changes: Sequence[ProposedChange]) -> str | None:
         """Return the node that runs the pod. Of interchangeable replicas, prefer one on a node that was changed."""
-        running = list(filter(_runs, self._list_replicas(self._cluster)))
+        running = list(filter(_runs, self._list_replicas(self.cluster)))
         same = [pod for pod in running if get_namespaced_name(pod) == get_namespaced_name(self._pod)]
         targets = {change.target for change in changes}
         on_target = [pod for pod in running if f"node/{pod['spec']['nodeName']}" in targets]
