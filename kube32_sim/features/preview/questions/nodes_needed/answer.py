@@ -118,9 +118,9 @@ async def count_needed_nodes(
 
         result = await PurchaseSearch(trials, estimate, templates, add_nodes_first).find_fewest()
         fewer = None
-        if manifests and not estimate.hopeless_pods:
+        if manifests:
             search = PurchaseSearch(trials, estimate, templates, add_nodes_last)
-            fewer = await search.find_fewer_than(result.assessment.total)
+            fewer = await search.find_fewer_than(result)
         has_daemon_race = bool(copy.store.count(DAEMONSETS) and list_pending_pods(copy))
         answer = await _finish(copy, result.assessment.plan, result.timing, failures)
         if result.luckier:

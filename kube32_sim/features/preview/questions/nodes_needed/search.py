@@ -129,8 +129,10 @@ class PurchaseSearch:
             self._results = defaultdict(dict, {purchase: self._results[purchase] for purchase in largest})
         return await self._search(partial(self._find_among, [best])) or self._get_worst(best)
 
-    async def find_fewer_than(self, total: int) -> Result | None:
-        """Return the fewest nodes that are enough, if they are fewer than `total`."""
+    async def find_fewer_than(self, other: Result) -> Result | None:
+        """Return fewer nodes than `other` has that are enough, or do as well if some pods fit on no node."""
+        self._goal = other.shortfall if self._estimate.hopeless_pods else ENOUGH
+        total = other.assessment.total
         promising = list(self._iter_promising(total - 1)) if total > 1 else []
         return await self._search(partial(self._find_among, promising))
 
