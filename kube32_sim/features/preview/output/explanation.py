@@ -64,7 +64,7 @@ def _format_changes(changes: Sequence[ProposedChange], *, wide: bool) -> list[st
         rows.append((change.text, _format_value(change.before), _format_value(change.after), nodes, *extra))
     lines = format_table(rows)
     if any(isinstance(step, ApplyManifests) for step in changes[0].plan):
-        lines += ["", "Make a change first, and then apply the manifests."]
+        lines += ["", "Apply the manifests only after your changes."]
     return lines
 
 
