@@ -10,7 +10,8 @@ is a search over plans. Arithmetic or the scheduler alone proposes the candidate
 that an answer prints is the one that was tried.
 
 A cluster's components race with each other, so one plan can have several outcomes. A `Timing` fixes how each race ends.
-A yes must hold under every timing that can matter, and a no names a race only if two outcomes have differed.
+A yes must hold under every timing that can matter, and a no names a race only if two outcomes have differed. The one
+exception is a rollout that also scales up its old pods, whose race `iter_rollout_races` infers from a single outcome.
 
 - `source` reads the cluster, and `cluster_copy` runs the copy. To save time, its controllers skip objects at rest, and
   a kubelet starts only when one of its pods changes. `cluster/preview.py` assembles it.
