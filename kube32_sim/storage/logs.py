@@ -4,10 +4,9 @@ Logs are held in memory. A copy of the cluster gets them, but they are lost when
 only a container's last two attempts are kept, and the oldest output is dropped when a log grows too large.
 """
 
-import copy
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Literal, NamedTuple
 
 from kube32_sim.apimachinery.clock.timestamps import round_to_micros
@@ -295,6 +294,4 @@ def _copy_log(logs: ContainerLog) -> ContainerLog:
 
 
 def _copy_attempt(log: AttemptLog) -> AttemptLog:
-    duplicate = copy.copy(log)
-    duplicate.chunks = log.chunks.copy()
-    return duplicate
+    return replace(log, chunks=log.chunks.copy())

@@ -12,7 +12,7 @@ from functools import partial
 from heapq import merge
 from itertools import starmap, takewhile
 from math import inf
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from sortedcontainers import SortedDict
 
@@ -32,7 +32,6 @@ from kube32_sim.storage.interface import (
     KeyExistsError,
     KeyNotFoundError,
     RemoveMarker,
-    Store,
     StoreWriteResult,
     Updater,
 )
@@ -653,7 +652,3 @@ class MemoryHeartbeatWriter:
         self._current = self._base.with_heartbeat(self.revision, self._heartbeat, timestamp)
         self._store.write_heartbeat(self._bucket, self._current, current, timestamp)
         return True
-
-
-if TYPE_CHECKING:
-    _protocol_check: type[Store] = MemoryStore

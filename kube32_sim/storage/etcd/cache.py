@@ -9,6 +9,7 @@ import heapq
 import logging
 import math
 from collections.abc import Callable, Collection, Iterable, Mapping
+from contextlib import suppress
 from contextvars import copy_context
 from itertools import count
 from typing import Any, NamedTuple
@@ -120,7 +121,7 @@ class WatchCache(MemoryStore):
         self._untracked_cache = _UntrackedDecodeCache()
         self._revision_waiters: list[tuple[int, int, asyncio.Future[None]]] = []  # a heap, by revision
         self._sequence = count()
-        self._event_waiters: list[asyncio.Future[None]] = []  # woken by any event
+        self._updated = asyncio.Event()  # Each update sets it and clears it again, which wakes all who wait.
 
     def get_bucket(self, group_resource: GroupResource) -> Bucket:
         try:
@@ -227,8 +228,7 @@ class WatchCache(MemoryStore):
         if pending is not None and content is not None:
             for write in pending:
                 if write.content == content and not write.committed:
-                    write.committed = True
-                    write.stored.assign_revision(revision, self._decode_cache)
+                    self.commit_write(write, revision)
                     self._put(self.get_bucket(group_resource), write.stored)
                     return
         self._apply(group_resource, key, content, revision)
@@ -296,22 +296,17 @@ class WatchCache(MemoryStore):
 
     async def wait_until(self, condition: Callable[[], bool], seconds: float) -> bool:
         """Wait until `condition()` is true, checking it after each cache update. Return false on timeout."""
-        deadline = connection.now() + seconds
-        while not condition():
-            future = asyncio.get_running_loop().create_future()
-            self._event_waiters.append(future)
-            if not await connection.wait_with_timeout(future, deadline - connection.now()):
-                self._event_waiters = [other for other in self._event_waiters if not other.done()]
-                return condition()
-        return True
+        with suppress(TimeoutError):
+            async with asyncio.timeout(seconds):
+                while not condition():
+                    await self._updated.wait()
+        return condition()
 
     def _wake_waiters(self) -> None:
         while self._revision_waiters and self._revision_waiters[0][0] <= self.revision:
             resolve_future(heapq.heappop(self._revision_waiters)[2])
-        waiters = self._event_waiters
-        self._event_waiters = []
-        for future in waiters:
-            resolve_future(future)
+        self._updated.set()
+        self._updated.clear()
 
 
 def _validate_object(obj: JsonObject, key: str, resource_type: ResourceType) -> None:

@@ -5,6 +5,7 @@ Requests go to one member until it fails. A `StoreUnavailableError` states wheth
 
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -23,28 +24,11 @@ _CLOCK = RealClock()
 sleep = _CLOCK.sleep
 
 
-def now() -> float:
-    """Return the real Unix time in seconds."""
-    return _CLOCK.now()
-
-
 async def wait_with_timeout(future: asyncio.Future[None], seconds: float) -> bool:
     """Wait up to `seconds` of real time for a future, and return whether it completed. A timeout cancels it."""
-
-    def on_timeout() -> None:
-        future.cancel()
-
-    cancel_timer = _CLOCK.call_at(_CLOCK.now() + seconds, on_timeout)
-    try:
-        await future
-    except asyncio.CancelledError:
-        task = asyncio.current_task()
-        if task is not None and task.cancelling():
-            raise
-        return False
-    finally:
-        cancel_timer()
-    return True
+    with suppress(TimeoutError):
+        await asyncio.wait_for(future, seconds)
+    return not future.cancelled()
 
 
 REQUEST_TIMEOUT = 5.0  # seconds
@@ -132,8 +116,8 @@ class EtcdConnection:
     def get_range(self, request: Message) -> Awaitable[Message]:
         return self._call("Range", request)
 
-    async def compact(self, request: Message) -> None:
-        await self._call("Compact", request)
+    async def compact(self, revision: int) -> None:
+        await self._call("Compact", rpc.CompactionRequest(revision=revision))
 
     async def _call(self, method: str, request: Message, *, writes: bool = False) -> Message:
         last_error: rpc.AioRpcError | None = None

@@ -7,7 +7,7 @@
     PREFIX/guards/SUBJECT               rewritten by every guarded write on the subject
     PREFIX/leader                       the current leader's term
     PREFIX/private/NAME                 shared data that is not an API object
-    PREFIX/clock                        time of the virtual clock
+    PREFIX/clock                        the cluster's time; never read, because etcd requires the real clock
 
 The group "" is stored as `core`. Custom groups cannot collide with it because their names contain a dot.
 """

@@ -96,10 +96,6 @@ def build_progress_request() -> Message:
     return rpc.WatchRequest(progress_request=rpc.WatchProgressRequest())
 
 
-def build_compaction_request(revision: int) -> Message:
-    return rpc.CompactionRequest(revision=revision)
-
-
 CHANNEL_OPTIONS: Mapping[str, int] = {
     "grpc.max_receive_message_length": -1,  # pages and watch responses have no size limit
     "grpc.max_send_message_length": -1,

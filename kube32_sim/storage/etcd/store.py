@@ -12,12 +12,11 @@ import asyncio
 import logging
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import orjson
 
 from kube32_sim.apimachinery.clock.base import Clock
-from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apimachinery.equality import is_json_equal
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
@@ -37,7 +36,6 @@ from kube32_sim.storage.interface import (
     KeyExistsError,
     KeyNotFoundError,
     RemoveMarker,
-    Store,
     StoreError,
     StoreUnavailableError,
     StoreWriteResult,
@@ -114,10 +112,6 @@ class EtcdStore(WatchCache):
         except BaseException:
             await connection.close()
             raise
-        if isinstance(clock, VirtualClock):
-            for kv in kvs:
-                if kv.key == store.keys.clock:
-                    clock.jump_forward(float(kv.value))
         clock.crashes.watch(store._watcher.start())
         store._tasks = [
             asyncio.create_task(store._compact_periodically(compaction), name="etcd compaction"),
@@ -154,13 +148,10 @@ class EtcdStore(WatchCache):
             )
 
     async def _check_format(self) -> None:
-        name = self.keys.format
-        txn = Transaction().require_mod_revision(name, 0).put(name, FORMAT_VERSION).get_on_failure(name)
-        response = await self._etcd.run_txn(txn.message)
-        kv = None if response.succeeded else requests.get_key_value(response, 0)
-        if kv is not None and kv.value != FORMAT_VERSION:
+        stored = await self._put_if_absent(self.keys.format, FORMAT_VERSION)
+        if stored != FORMAT_VERSION:
             prefix = self.keys.root.decode()
-            version = kv.value.decode(errors="replace")
+            version = stored.decode(errors="replace")
             raise StoreError(
                 f"--store: etcd data at {self._etcd.name} under {prefix} has format {version}, but this version "
                 f"supports only {FORMAT_VERSION.decode()}; use the version that wrote it, or another prefix"
@@ -199,7 +190,7 @@ class EtcdStore(WatchCache):
                         key,
                     )
                 else:
-                    await self._etcd.compact(requests.build_compaction_request(revision))
+                    await self._etcd.compact(revision)
             except StoreUnavailableError as error:
                 log.debug("etcd compaction failed: %s", error.message)
 
@@ -264,7 +255,10 @@ class EtcdStore(WatchCache):
         key = self.keys.build_private_key(name)
         if (stored := await self._read_value(key)) is not None:
             return stored
-        value = factory()
+        return await self._put_if_absent(key, factory())
+
+    async def _put_if_absent(self, key: bytes, value: bytes) -> bytes:
+        """Store `value` unless the key exists, and return the value that the key then has."""
         txn = Transaction().require_mod_revision(key, 0).put(key, value).get_on_failure(key)
         response = await self._etcd.run_txn(txn.message)
         kv = None if response.succeeded else requests.get_key_value(response, 0)
@@ -492,7 +486,3 @@ class EtcdStore(WatchCache):
     def _build_stale_cache_error(self) -> StoreUnavailableError:
         reason = f": {self.connection_error}" if self.connection_error else ""
         return StoreUnavailableError(f"timed out waiting for this server's cache to catch up with etcd{reason}")
-
-
-if TYPE_CHECKING:
-    _protocol_check: type[Store] = EtcdStore

@@ -13,7 +13,7 @@ from aetcd import rpc
 from grpc import aio
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.util.tasks import resolve_future
+from kube32_sim.apimachinery.util.tasks import cancel_and_wait, resolve_future
 from kube32_sim.storage.etcd import requests
 from kube32_sim.storage.etcd.connection import EtcdConnection, sleep, wait_with_timeout
 from kube32_sim.storage.etcd.keys import KeyLayout
@@ -66,9 +66,7 @@ class EtcdWatcher:
         return self._task
 
     async def stop(self) -> None:
-        if self._task is not None:
-            self._task.cancel()
-            await asyncio.wait([self._task])
+        await cancel_and_wait(self._task)
 
     async def wait_for_reconnect(self, seconds: float) -> bool:
         """Wait until the watch is reestablished. Return false on timeout."""

@@ -55,12 +55,9 @@ class RowLedger:
             if event.type == "DELETED":
                 changes.deleted.append(event.revision)
         self._drop_transient_rows(changes)
-        for event in changes.written:
-            changes.row_count = changes.row_count + 1
-            changes.revision_sum = (changes.revision_sum + event.revision) & _INT63_MASK
-        for revision in changes.deleted:
-            changes.row_count = changes.row_count - 1
-            changes.revision_sum = (changes.revision_sum - revision) & _INT63_MASK
+        changes.row_count += len(changes.written) - len(changes.deleted)
+        growth = sum(event.revision for event in changes.written) - sum(changes.deleted)
+        changes.revision_sum = (changes.revision_sum + growth) & _INT63_MASK
         return changes
 
     def commit(self, changes: RowChanges) -> None:

@@ -8,7 +8,7 @@ import sqlite3
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import AbstractContextManager
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import orjson
 from sortedcontainers import SortedDict
@@ -21,7 +21,6 @@ from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.storage.gc_pause import pause_gc
 from kube32_sim.storage.interface import (
     CompactedError,
-    Store,
     StoreCheck,
     StoreError,
     StoreUnavailableError,
@@ -430,7 +429,3 @@ def _invert_event(event: Event, current: StoredObject | None) -> Event:
         previous = event.previous
         heartbeat = previous.text if isinstance(previous, HeartbeatRevision) else event.stored.base_heartbeat.text
     return Event(_INVERSE_EVENT_TYPES[event.type], event.previous, current, event.time, heartbeat)
-
-
-if TYPE_CHECKING:
-    _protocol_check: type[Store] = SqliteStore

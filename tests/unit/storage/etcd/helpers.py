@@ -24,7 +24,7 @@ class PausedWatch:
 
     def has_waiters(self) -> bool:
         """Return whether the store is waiting for a watch response."""
-        return bool(self._store._revision_waiters or self._store._event_waiters)
+        return bool(self._store._revision_waiters or self._store._updated._waiters)
 
     def resume(self) -> None:
         for response in self._missed:

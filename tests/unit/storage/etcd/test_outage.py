@@ -9,6 +9,7 @@ from unittest.mock import Mock
 
 import pytest
 import pytest_asyncio
+from aetcd import rpc
 
 from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apis.builtin import build_builtin_table
@@ -152,7 +153,7 @@ async def test_compacted_missed_history_is_replayed_as_diff(stores: Stores, stor
     await other.delete(MAPS, "a/comes-again", lambda _: None)
     await create_map(other, "comes-again", again="yes")
     await create_map(other, "new")
-    await other._etcd.compact(requests.build_compaction_request(other.revision))
+    await other._etcd.compact(other.revision)
     store._watcher.start()
     await eventually(lambda: store.get(MAPS, "a/new"), "the store catches up")
     check_consistency(store)
@@ -179,9 +180,9 @@ async def test_deletion_at_the_compacted_revision_is_not_missed(
     await stores.wait_until_all_synced()
     await store._watcher.stop()
     await other.delete(MAPS, "a/goes", lambda _: None)
-    compaction = requests.build_compaction_request(other.revision)
+    compaction = rpc.CompactionRequest(revision=other.revision)
     compaction.physical = True  # Wait until etcd has really dropped the deletion.
-    await other._etcd.compact(compaction)
+    await other._etcd._call("Compact", compaction)
     await create_map(other, "later")
     store._watcher.start()
     await eventually(lambda: store.get(MAPS, "a/later"), "the store catches up")

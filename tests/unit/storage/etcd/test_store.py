@@ -447,7 +447,7 @@ async def test_timed_out_waits_leave_no_waiters(store: EtcdStore) -> None:
     assert not any(await asyncio.gather(*(store.wait_until_synced(store.revision + n, 0.01) for n in range(1, 20))))
     assert not await store.wait_until(lambda: False, 0.01)
     assert not store._revision_waiters
-    assert not store._event_waiters
+    assert not store._updated._waiters
 
 
 async def test_guard_times_out_and_releases_partial_locks(stores: Stores, monkeypatch) -> None:
