@@ -6,13 +6,12 @@ from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes, Authorizer, format_forbidden_message
 from kube32_sim.apimachinery.field_selectors import parse_field_selector
 from kube32_sim.apimachinery.paths import Query, RequestInfo
+from kube32_sim.apimachinery.resources import ALL_VERBS
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apis import sim
 from kube32_sim.apiserver.endpoints.request_context import RequestContext
 from kube32_sim.apiserver.registry.registry import Registry
 
-VERBS = frozenset(("create", "get", "list", "watch", "update", "patch", "delete", "deletecollection"))
-POD_CONNECT_SUBRESOURCES = frozenset(("exec", "attach", "portforward"))
 APPLY_PATCH_PREFIX = "application/apply-patch+"
 _LIST_FORECASTS = AuthorizationAttributes("list", sim.GROUP, sim.VERSION, "nodeforecasts")
 _LIST_FORECAST_SOURCES = (
@@ -35,7 +34,7 @@ def build_attributes(info: RequestInfo, query: Query) -> AuthorizationAttributes
 
 def _get_verb(info: RequestInfo) -> str:
     """Return the Kubernetes verb, treating HEAD as a read. Unknown methods have an empty verb."""
-    if info.verb in VERBS:
+    if info.verb in ALL_VERBS:
         return info.verb
     if info.verb == "head":
         return "get" if info.name else "list"

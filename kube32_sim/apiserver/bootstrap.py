@@ -24,6 +24,7 @@ from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.apiserver.registry.custom_types import API_SERVER_MANAGER
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.rbac import RulesWriter
+from kube32_sim.apiserver.registry.reader import StoreObjectReader
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.client import (
     API_SERVICES,
@@ -202,12 +203,7 @@ class Bootstrapper:
 
     def __init__(self, client: LocalClient, store: Store) -> None:
         self._client = client
-        self._store = store
-
-    def find(self, resource: Resource, namespace: str, name: str) -> JsonObject | None:
-        key = f"{namespace}/{name}" if namespace else name
-        stored = self._store.get(resource.group_resource, key)
-        return None if stored is None else stored.get_object()
+        self._reader = StoreObjectReader(store)
 
     async def ensure(self, resource: Resource, namespace: str, obj: JsonObject) -> JsonObject | None:
         """Create `obj` unless it already exists, and return the stored object.
@@ -215,14 +211,14 @@ class Bootstrapper:
         Return None if the create request is rejected.
         """
         name: str = obj["metadata"]["name"]
-        current = self.find(resource, namespace, name)
+        current = self._reader.get(resource.group_resource, namespace, name)
         if current is not None:
             return current
         try:
             return await self._client.create(resource, namespace, obj)
         except ApiError as error:
             # Another server may have created it first. For a Service, the error then says that its address is taken.
-            current = self.find(resource, namespace, name)
+            current = self._reader.get(resource.group_resource, namespace, name)
             if current is None and error.reason != "AlreadyExists":
                 _handle_write_error(resource, name, error)
             return current

@@ -29,6 +29,7 @@ from multidict import CIMultiDict
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.inputs.pem import load_certificates, load_key_pair
 from kube32_sim.apimachinery.inputs.text import InputError
+from kube32_sim.apimachinery.serializer.jsontext import try_loads_object
 from kube32_sim.apimachinery.serializer.negotiation import JSON
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.hosts import describe_socket_error
@@ -269,7 +270,7 @@ class HttpClient:
             self._warn(text)
         if response.status >= 300:
             raise _parse_error(response, content)
-        obj = _parse_object(content)
+        obj = try_loads_object(content)
         if obj is None:
             raise UnreachableError(f"{method} {self._base}{path}: the response is not a JSON object")
         # A server other than kube32-sim may return arbitrary JSON here.
@@ -447,7 +448,7 @@ async def _read_events(response: aiohttp.ClientResponse) -> AsyncIterator[WatchE
 
 
 def _parse_event(response: aiohttp.ClientResponse, line: bytes) -> WatchEvent:
-    event = _parse_object(line)
+    event = try_loads_object(line)
     if event is None or not isinstance(event.get("object"), dict):
         raise UnreachableError(f"watch of {response.url} sent a malformed event")
     return WatchEvent(str(event.get("type")), event["object"])
@@ -459,18 +460,10 @@ def _is_api_object(value: object) -> bool:
     return isinstance(metadata, dict) and isinstance(metadata.get("name"), str)
 
 
-def _parse_object(content: bytes) -> JsonObject | None:
-    try:
-        value = orjson.loads(content)
-    except orjson.JSONDecodeError:
-        return None
-    return value if isinstance(value, dict) else None
-
-
 def _parse_error(response: aiohttp.ClientResponse, content: bytes) -> ApiError:
     """Convert an error response to an ApiError, even if its body is not a Status, as with a proxy's error page."""
     headers = [("Retry-After", response.headers["Retry-After"])] if "Retry-After" in response.headers else []
-    status = _parse_object(content)
+    status = try_loads_object(content)
     if status is None or status.get("kind") != "Status":
         text = content[:200].decode(errors="replace").strip() or response.reason or ""
         return ApiError(response.status, "", f"the server responded with {response.status}: {text}", None, headers)

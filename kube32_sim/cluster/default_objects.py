@@ -1,7 +1,6 @@
 """Create the objects that every cluster has, and complete what an earlier server left unfinished."""
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from kube32_sim.apiserver.bootstrap import (
     bootstrap,
@@ -10,14 +9,11 @@ from kube32_sim.apiserver.bootstrap import (
     ensure_storage_class,
 )
 from kube32_sim.apiserver.registry.custom_types import API_SERVER_MANAGER
-from kube32_sim.apiserver.registry.policies import sync_policy_statuses
+from kube32_sim.apiserver.registry.policy_status import sync_policy_statuses
 from kube32_sim.cluster.assembly import Components
 from kube32_sim.cluster.initial_state import InitialState
 from kube32_sim.cluster.profile import Profile
 from kube32_sim.options import ServeOptions
-
-if TYPE_CHECKING:
-    pass
 
 
 @dataclass(frozen=True)

@@ -17,13 +17,14 @@ from kube32_sim.apis.sim.container_behaviors import ContainerBehavior
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig
 from kube32_sim.apiserver.admission.webhook.client import WebhookClient
 from kube32_sim.apiserver.admission.webhook.configuration import WebhookStandIn
-from kube32_sim.apiserver.admission.webhook.dispatcher import StoreWebhookDispatcher
+from kube32_sim.apiserver.admission.webhook.dispatcher import WebhookDispatcher
 from kube32_sim.apiserver.registry.dynamic_admission import DynamicAdmission
 from kube32_sim.apiserver.registry.interfaces import WriteRules
 from kube32_sim.apiserver.registry.kinds.inline_images import BlobStore
 from kube32_sim.apiserver.registry.kinds.pods import PodBindingHook
 from kube32_sim.apiserver.registry.kinds.services import ServiceAllocationHook
-from kube32_sim.apiserver.registry.policies import StorePolicyDispatcher, create_status_updater
+from kube32_sim.apiserver.registry.policies import PolicyDispatcher
+from kube32_sim.apiserver.registry.policy_status import create_status_updater
 from kube32_sim.apiserver.registry.reader import StoreObjectReader
 from kube32_sim.apiserver.registry.registry import Registry, RegistryExtensions
 from kube32_sim.apiserver.registry.resource_metrics import ResourceMetrics
@@ -144,7 +145,7 @@ def _build_dynamic_admission(
     instead_of_webhooks: WebhookStandIn | None,
 ) -> DynamicAdmission:
     reader = StoreObjectReader(state.store)
-    webhooks = StoreWebhookDispatcher(
+    webhooks = WebhookDispatcher(
         state.table,
         state.store,
         reader,
@@ -155,7 +156,7 @@ def _build_dynamic_admission(
         skip_simulated=profile.api.skip_simulated_webhooks,
         instead_of_call=instead_of_webhooks,
     )
-    policies = StorePolicyDispatcher(state.store, state.table, authorizer)
+    policies = PolicyDispatcher(state.store, state.table, authorizer)
     return DynamicAdmission(state.table, reader, policies, webhooks, profile.admission_plugins)
 
 

@@ -1,6 +1,7 @@
 """Errors of commands and options, and the wording of their messages."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
 
 from kube32_sim.apimachinery.util.usage_errors import UsageValueError
 
@@ -31,3 +32,12 @@ def format_invalid_value(option: str, value: object, reason: str) -> str:
 def format_choices(choices: Iterable[str]) -> str:
     """Format a list of valid values as the reason for `format_invalid_value`."""
     return f"must be one of {', '.join(choices)}"
+
+
+@contextmanager
+def blame_option(option: str) -> Iterator[None]:
+    """Turn a ValueError, such as that of an unreadable file, into an OptionError that starts with `option`."""
+    try:
+        yield
+    except ValueError as error:
+        raise OptionError(f"{option}: {error}") from error

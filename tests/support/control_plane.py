@@ -5,15 +5,21 @@ from contextlib import asynccontextmanager
 from kube32_controllers.common.util.unbinding import UNBIND
 from kube32_controllers.kube32.scheduler import Kube32Scheduler, build_creation_event
 
+from kube32_sim.apimachinery.authorization import ALWAYS_ALLOW
 from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.builtin import build_builtin_table, enable_leniency
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig
+from kube32_sim.apiserver.admission.webhook.client import WebhookClient
+from kube32_sim.apiserver.admission.webhook.dispatcher import WebhookDispatcher
 from kube32_sim.apiserver.bootstrap import SYSTEM_NAMESPACES
 from kube32_sim.apiserver.loopback import LocalClient
+from kube32_sim.apiserver.registry.dynamic_admission import DynamicAdmission
 from kube32_sim.apiserver.registry.interfaces import WriteRules
 from kube32_sim.apiserver.registry.kinds.pods import PodBindingHook
 from kube32_sim.apiserver.registry.kinds.services import ServiceAllocationHook
+from kube32_sim.apiserver.registry.policies import PolicyDispatcher
+from kube32_sim.apiserver.registry.reader import StoreObjectReader
 from kube32_sim.apiserver.registry.registry import Registry, RegistryExtensions
 from kube32_sim.apiserver.registry.service_allocation import ServiceAllocators
 from kube32_sim.apiserver.registry.subresources import unbind
@@ -51,7 +57,20 @@ class ControlPlane:
         self.journal = Journal(self.clock)
         addresses = ServiceAllocators(ids, "10.96.0.0/16", (30000, 32767))
         config = AdmissionConfig(plugins=AdmissionConfig().plugins - {"TaintNodesByCondition"})
+        reader = StoreObjectReader(self.store)
+        policies = PolicyDispatcher(self.store, table, ALWAYS_ALLOW)
+        webhooks = WebhookDispatcher(
+            table,
+            self.store,
+            reader,
+            ALWAYS_ALLOW,
+            self.clock,
+            ids,
+            WebhookClient(reader, self.store),
+            skip_simulated=False,
+        )
         extensions = RegistryExtensions(
+            dynamic_admission=DynamicAdmission(table, reader, policies, webhooks, config.plugins),
             pod_binding=PodBindingHook(self.store, self.scheduler, self._record_creation_event, self.clock.crashes)
             if binds
             else None,

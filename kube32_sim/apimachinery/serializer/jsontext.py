@@ -197,3 +197,12 @@ def _format_go_error(text: str, error: json.JSONDecodeError) -> str:
 
 def _quote_char(char: str) -> str:
     return "'\\''" if char == "'" else repr(char) if char.isascii() else f"'{char}'"
+
+
+def try_loads_object(data: bytes | str) -> dict[str, Any] | None:
+    """Return the object that `data` encodes, or None if it is invalid JSON or another kind of value."""
+    try:
+        value = orjson.loads(data)
+    except orjson.JSONDecodeError:
+        return None
+    return value if isinstance(value, dict) else None

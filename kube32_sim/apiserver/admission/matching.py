@@ -36,15 +36,12 @@ class EquivalentResourceMapper:
 
     def __init__(self, table: ResourceTable) -> None:
         self._table = table
-        self._table_version = -1
-        self._cache: dict[tuple[str, str], list[ResourceType]] = {}
+        self._cache: dict[tuple[str, str], list[ResourceType]] = table.create_cache()
 
     @run_on_event_loop
     def find(self, resource_type: ResourceType, subresource: str) -> Sequence[ResourceType]:
         """Return the other resource types that share this type's storage and have the given subresource."""
-        if self._table_version != self._table.generation:
-            self._table_version = self._table.generation
-            self._cache = {}
+        if not self._cache:
             for other in self._table:
                 if other.is_stored:
                     self._cache.setdefault(other.group_resource, []).append(other)

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Protocol
+from typing import Any
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.equality import is_json_equal
@@ -116,27 +116,6 @@ def _decode(content: JsonObject, resource_type: ResourceType) -> JsonObject:
         return decode_value(content, resource_type.schema, lenient=resource_type.lenient)[0]
     except DecodeError as error:
         raise errors.internal_error(str(error)) from None
-
-
-class PolicyDispatcher(Protocol):
-    """Interface for evaluating admission policies synchronously.
-
-    `is_active` (whether policies exist) and `handles` (whether any could match) decide whether a write needs it.
-    """
-
-    @property
-    def is_active(self) -> bool: ...
-
-    def handles(self, resource_type: ResourceType, subresource: str, operation: str) -> bool: ...
-
-    def mutate(self, request: AdmissionRequest, *, reinvocation: bool) -> None:
-        """Mutate the request's object. Raise ApiError to deny the request.
-
-        On reinvocation, only policies whose reinvocationPolicy is IfNeeded run.
-        """
-
-    def validate(self, request: AdmissionRequest) -> None:
-        """Validate the request. Raise ApiError to deny it."""
 
 
 def build_group_version_kind(resource_type: ResourceType) -> JsonObject:

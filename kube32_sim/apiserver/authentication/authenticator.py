@@ -11,7 +11,7 @@ from pathlib import Path
 from aiohttp import hdrs, web
 
 from kube32_sim.apimachinery import errors
-from kube32_sim.apimachinery.inputs.text import BYTE_ORDER_MARK, InputError, read_text
+from kube32_sim.apimachinery.inputs.text import BYTE_ORDER_MARK, read_text
 from kube32_sim.apimachinery.output.terminal import escape_unprintable
 from kube32_sim.apimachinery.users import ADMIN, ANONYMOUS, User
 from kube32_sim.apiserver.authentication.client_certificates import X509Authenticator
@@ -20,6 +20,7 @@ from kube32_sim.apiserver.filters.origins import OriginFilter
 from kube32_sim.apiserver.registry.tokens import BearerTokenAuthenticator
 from kube32_sim.apiserver.server.exposure import warn_if_world_readable
 from kube32_sim.options import OptionError, ServeOptions
+from kube32_sim.options.errors import blame_option
 
 # Token files use Go's CSV dialect without multiline fields. Parsing is strict because an unclosed quote could give one
 # user the groups of the next.
@@ -69,19 +70,13 @@ def _has_control_characters(text: str) -> bool:
 log = logging.getLogger(__name__)
 
 
-class TokenFileError(OptionError):
-    """The token file is unreadable or invalid."""
-
-
 def read_tokens(path: Path) -> dict[bytes, User]:
     """Read a file of `token,user,uid,"group1,group2"` lines, like kube-apiserver's --token-auth-file.
 
-    Return the users by token. Raise TokenFileError if the file is unreadable, malformed or has no tokens.
+    Return the users by token. Raise OptionError if the file is unreadable, malformed or has no tokens.
     """
-    try:
+    with blame_option(f"--token-file {path}"):
         text = read_text(path, may_time_out=True)
-    except InputError as error:
-        raise TokenFileError(f"--token-file {path}: {error}") from error
     tokens: dict[bytes, User] = {}
     try:
         for number, record in parse_records(text):
@@ -97,9 +92,9 @@ def read_tokens(path: Path) -> dict[bytes, User]:
                 )  # fmt: skip
             tokens[token] = user
     except MalformedLineError as error:
-        raise TokenFileError(f"--token-file {path}, {error}") from error
+        raise OptionError(f"--token-file {path}, {error}") from error
     if not tokens:
-        raise TokenFileError(f"--token-file {path}: the file contains no tokens")
+        raise OptionError(f"--token-file {path}: the file contains no tokens")
     warn_if_world_readable("--token-file", path)
     return tokens
 
@@ -162,17 +157,12 @@ class Authenticator:
     def __init__(
         self,
         tokens: BearerTokenAuthenticator,
-        certificates: X509Authenticator | None = None,
-        origins: OriginFilter | None = None,
+        certificates: X509Authenticator | None,
+        origins: OriginFilter,
     ) -> None:
         self.tokens = tokens
         self._certificates = certificates
         self.origins = origins
-
-    def check_origin(self, request: web.BaseRequest) -> None:
-        """Raise a 403 ApiError if the request comes from a web page whose origin is not allowed."""
-        if self.origins is not None:
-            self.origins.check(request)
 
     def authenticate(self, request: web.BaseRequest) -> User:
         """Return the user who sent a request. As in upstream, a valid certificate takes precedence over a token.
@@ -180,7 +170,7 @@ class Authenticator:
         Raises:
             ApiError: 401 for invalid credentials, or 403 for a disallowed origin.
         """
-        self.check_origin(request)
+        self.origins.check(request)
         authorization = request.headers.get(hdrs.AUTHORIZATION) or _read_websocket_authorization(request)
         if self._certificates is None:
             return self._authenticate_token(authorization)

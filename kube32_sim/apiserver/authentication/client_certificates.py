@@ -11,9 +11,9 @@ from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.inputs.pem import trust_certificates
-from kube32_sim.apimachinery.inputs.text import InputError, read_bytes
+from kube32_sim.apimachinery.inputs.text import read_bytes
 from kube32_sim.apimachinery.users import User
-from kube32_sim.options import OptionError
+from kube32_sim.options.errors import blame_option
 
 UID_OID = "1.3.6.1.4.1.57683.2"  # subject attribute that holds the user's UID
 CREDENTIAL_ID_KEY = "authentication.kubernetes.io/credential-id"
@@ -24,15 +24,8 @@ def configure_tls(context: ssl.SSLContext, ca_file: Path | None) -> None:
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     context.options |= ssl.OP_NO_RENEGOTIATION | ssl.OP_NO_COMPRESSION
     if ca_file is not None:
-        _request_client_certificates(context, ca_file)
-
-
-def _request_client_certificates(context: ssl.SSLContext, ca_file: Path) -> None:
-    """Trust client certificates signed by the CAs in `ca_file`. Raise OptionError if the file is unusable."""
-    try:
-        trust_client_ca(context, read_bytes(ca_file))
-    except InputError as error:
-        raise OptionError(f"--client-ca-file {ca_file}: {error}") from error
+        with blame_option(f"--client-ca-file {ca_file}"):
+            trust_client_ca(context, read_bytes(ca_file))
 
 
 def trust_client_ca(context: ssl.SSLContext, pem: bytes) -> None:

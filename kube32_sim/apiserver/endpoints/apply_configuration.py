@@ -8,6 +8,7 @@ from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer import field_validation as strictness
 from kube32_sim.apimachinery.serializer import jsontext, yamltext
 from kube32_sim.apimachinery.serializer.decode import DecodeError, build_undecodable_body_error, decode_value
+from kube32_sim.apimachinery.serializer.decode.diagnose import get_json_type_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.floats import convert_whole_floats
 from kube32_sim.apis.apiextensions.decoding import decode_custom_resource
@@ -38,8 +39,7 @@ def _build_malformed_body_error(error: Exception) -> errors.ApiError:
 
 
 def _build_not_an_object_error(value: Any) -> errors.ApiError:
-    names = {list: "array", str: "string", bool: "bool"}
-    reason = f"cannot unmarshal {names.get(value.__class__, 'number')} into Go value of type map[string]interface {{}}"
+    reason = f"cannot unmarshal {get_json_type_name(value)} into Go value of type map[string]interface {{}}"
     return errors.bad_request(f"error decoding YAML: error unmarshaling JSON: while decoding JSON: json: {reason}")
 
 

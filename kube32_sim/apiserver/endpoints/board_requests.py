@@ -16,6 +16,7 @@ from kube32_sim.apimachinery.authorization import AuthorizationAttributes
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339_micro
 from kube32_sim.apimachinery.errors import ignore_api_error
 from kube32_sim.apimachinery.group_resources import ENDPOINT_SLICES, ENDPOINTS
+from kube32_sim.apimachinery.serializer.jsontext import try_loads_object
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.authorization import authorize
 from kube32_sim.apiserver.endpoints.request_context import RequestContext, read_body
@@ -104,11 +105,7 @@ def check_misplaced_pod_status(context: RequestContext, data: bytes) -> None:
 
 def parse_json_object(data: bytes) -> JsonObject:
     """Return a body that is a JSON object, or else {}. The decoder or the patcher reports any error."""
-    try:
-        patch = orjson.loads(data)
-    except orjson.JSONDecodeError:
-        return {}
-    return patch if isinstance(patch, dict) else {}
+    return try_loads_object(data) or {}
 
 
 def route_node_status_patch(registry: Registry, request: WriteRequest, data: bytes) -> WriteRequest:

@@ -19,7 +19,7 @@ from aiohttp import WSMsgType
 from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.endpoints import websockets
-from kube32_sim.apiserver.endpoints.request_context import RequestContext
+from kube32_sim.apiserver.endpoints.request_context import RequestContext, abort_connection
 from kube32_sim.apiserver.endpoints.responses import encode_websocket_message
 from kube32_sim.apiserver.endpoints.watch import BACKLOG_FLAGS, SLOW_READER_BYTES, StreamTracker
 
@@ -98,7 +98,7 @@ class ChannelConnection:
                     self._input_consumed.clear()
                     await self._input_consumed.wait()
         except ConnectionError, binascii.Error:
-            self._abort()
+            abort_connection(self._request)
         on_disconnect()
 
     def _handle_message(self, message: bytes) -> None:
@@ -207,15 +207,10 @@ class ChannelConnection:
     def terminate(self) -> None:
         """Disconnect a client that does not read its output."""
         self._streams.rejections.log_limit(BACKLOG_FLAGS, "disconnected an exec or attach client that read too slowly")
-        self._abort()
-
-    def _abort(self) -> None:
-        """Drop the connection. aiohttp then cancels the request's handler."""
-        if self._request.transport is not None:
-            self._request.transport.abort()
+        abort_connection(self._request)
 
     def end(self) -> None:
-        self._abort()
+        abort_connection(self._request)
 
     def close(self) -> None:
-        self._abort()
+        abort_connection(self._request)

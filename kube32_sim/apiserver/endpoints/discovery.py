@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 import orjson
 
-from kube32_sim.apimachinery.errors import method_not_allowed, path_not_found
+from kube32_sim.apimachinery.errors import path_not_found
 from kube32_sim.apimachinery.paths import RequestInfo
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType, Subresource, compute_version_rank
 from kube32_sim.apimachinery.serializer.negotiation import NegotiatedFormat
@@ -242,22 +242,15 @@ class DiscoveryHandler:
     def __init__(self, table: ResourceTable, address: str = "", read_only: GroupResources = ()) -> None:
         self._table = table
         self._read_only = read_only
-        self._documents: dict[tuple[str, str, str, str], EncodedDocument] = {}
-        self._table_version = -1
+        self._documents: dict[tuple[str, str, str, str], EncodedDocument] = table.create_cache()
         self.address = address
 
     def handle(self, info: RequestInfo, accepted: NegotiatedFormat) -> EncodedDocument:
-        """Return the JSON document for a discovery path, or raise a 404 or 405 ApiError."""
-        if self._table.generation != self._table_version:
-            self._documents.clear()
-            self._table_version = self._table.generation
+        """Return the JSON document for a discovery path, or raise a 404 ApiError."""
         key = (info.prefix, info.group, info.version, accepted.version if accepted.form == "discovery" else "")
         document = self._documents.get(key)
         if document is None:
-            document = encode(self._build_document(*key))
-        if info.verb != "get":
-            raise method_not_allowed()
-        self._documents[key] = document
+            document = self._documents[key] = encode(self._build_document(*key))
         return document
 
     def _build_document(self, prefix: str, group: str, version: str, aggregated_version: str) -> JsonObject:

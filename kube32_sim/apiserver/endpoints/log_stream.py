@@ -13,7 +13,7 @@ from kube32_sim.apimachinery.serializer.negotiation import TEXT_CONTENT_TYPE
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.annotations import get_node_fault
 from kube32_sim.apiserver.endpoints import websockets
-from kube32_sim.apiserver.endpoints.request_context import RequestContext
+from kube32_sim.apiserver.endpoints.request_context import RequestContext, abort_connection
 from kube32_sim.apiserver.endpoints.responses import (
     build_response,
     build_warning_header,
@@ -256,6 +256,5 @@ class LogStream:
     def close(self) -> None:
         """End the stream for server shutdown, without waiting for a slow client."""
         self.end()
-        transport = self._context.request.transport
-        if not self._sent and transport is not None:
-            transport.abort()
+        if not self._sent:
+            abort_connection(self._context.request)

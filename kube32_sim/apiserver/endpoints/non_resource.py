@@ -1,14 +1,11 @@
 """Serve the non-resource endpoints: discovery, OpenAPI, version, health and metrics."""
 
 from collections.abc import Callable, Hashable, Mapping
-from dataclasses import dataclass, field
 from functools import cached_property
 from typing import TYPE_CHECKING
 
 import orjson
 
-from kube32_sim.apimachinery.clock.real import RealClock
-from kube32_sim.apimachinery.clock.timestamps import format_http_date
 from kube32_sim.apimachinery.group_resources import CRDS
 from kube32_sim.apimachinery.paths import Query, RequestInfo
 from kube32_sim.apimachinery.resources import ResourceTable
@@ -17,10 +14,12 @@ from kube32_sim.apimachinery.serializer.negotiation import TEXT_CONTENT_TYPE
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.service_account_tokens import CONFIGURATION_PATH, JWKS_PATH
 from kube32_sim.apiserver.endpoints import discovery
+from kube32_sim.apiserver.endpoints.responses import NonResourceResponse
 from kube32_sim.storage.interface import Store
 
 if TYPE_CHECKING:
-    from kube32_sim.apiserver.endpoints.openapi import CRDSource, OpenAPIHandler, OpenAPIResponse
+    from kube32_sim.apiserver.endpoints.openapi.documents import CRDSource
+    from kube32_sim.apiserver.endpoints.openapi.handler import OpenAPIHandler
 
 
 STARTUP_CHECK = "poststarthook/start-cluster"  # passes once controllers and kubelets have started
@@ -37,22 +36,11 @@ _NON_RESOURCE_PATHS = (
     CONFIGURATION_PATH, "/metrics", "/openapi/v2", "/openapi/v3", "/openapi/v3/", JWKS_PATH, "/version",
     *(f"/{prefix}{check and '/'}{check}" for prefix, checks in _CHECKS.items() for check in ("", *checks)),
 )  # fmt: skip
-_YEAR = 365 * 86400
 PROMETHEUS_CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 
 
-@dataclass(frozen=True, slots=True)
-class NonResourceResponse:
-    """The body, status and headers returned by a non-resource endpoint."""
-
-    body: bytes
-    content_type: str = negotiation.JSON
-    status: int = 200
-    headers: Mapping[str, str] = field(default_factory=dict)
-
-
 def get_crd_loaders(store: Store) -> dict[Hashable, Callable[[], JsonObject]]:
-    """Implement `openapi.CRDSource` for a store."""
+    """Implement `CRDSource` for a store."""
     return {(stored.uid, stored.revision): stored.copy for stored in store.list(CRDS)}
 
 
@@ -84,7 +72,6 @@ class NonResourceHandler:
         self.discovery = discovery.DiscoveryHandler(table, read_only=computed)
         self._table = table
         self._definitions = definitions
-        self._real_clock = RealClock()  # clients compare Expires with real time
         self._metrics = metrics
         self._ready = ready
         self._health_error = health_error
@@ -96,7 +83,7 @@ class NonResourceHandler:
         if info.kind == "discovery":
             return self._handle_discovery(info, accept, if_none_match)
         if info.kind == "openapi":
-            return self._build_openapi_response(self._openapi_handler.handle(info, query, accept, if_none_match))
+            return self._openapi_handler.handle(info, query, accept, if_none_match)
         if info.kind == "version":
             negotiation.check_route_accept(accept, negotiation.JSON)
             return NonResourceResponse(orjson.dumps(discovery.build_version_info(), option=orjson.OPT_INDENT_2))
@@ -112,15 +99,9 @@ class NonResourceHandler:
 
     @cached_property
     def _openapi_handler(self) -> OpenAPIHandler:
-        from kube32_sim.apiserver.endpoints.openapi import OpenAPIHandler
+        from kube32_sim.apiserver.endpoints.openapi.handler import OpenAPIHandler
 
         return OpenAPIHandler(self._table, self._definitions)
-
-    def _build_openapi_response(self, response: OpenAPIResponse) -> NonResourceResponse:
-        headers = response.headers
-        if response.immutable:
-            headers = {**headers, "Expires": format_http_date(self._real_clock.now() + _YEAR)}
-        return NonResourceResponse(response.body, response.content_type, response.status, headers)
 
     def _handle_health(self, prefix: str, check: str, query: Query) -> NonResourceResponse | None:
         """Run the checks of a health endpoint and return the response, or None if `check` is unknown.

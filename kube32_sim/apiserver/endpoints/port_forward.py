@@ -20,7 +20,7 @@ from kube32_sim.apimachinery.util.tasks import cancel_and_wait
 from kube32_sim.apis.core.pod.state import is_finished
 from kube32_sim.apiserver.endpoints import spdy, websockets
 from kube32_sim.apiserver.endpoints.log_stream import watch_pod
-from kube32_sim.apiserver.endpoints.request_context import RequestContext
+from kube32_sim.apiserver.endpoints.request_context import RequestContext, abort_connection
 from kube32_sim.apiserver.endpoints.spdy import ProtocolError
 from kube32_sim.apiserver.endpoints.watch import StreamTracker
 from kube32_sim.apiserver.registry import connections
@@ -142,8 +142,7 @@ class _Forward(ABC):
 
     def close(self) -> None:
         self.end()
-        if self._context.request.transport is not None:
-            self._context.request.transport.abort()
+        abort_connection(self._context.request)
 
     async def run(self) -> None:
         await self.socket.prepare(self._context.request)

@@ -193,6 +193,12 @@ def _send_continue(request: web.BaseRequest, max_size: int) -> None:
         request.transport.write(b"HTTP/1.1 100 Continue\r\n\r\n")
 
 
+def abort_connection(request: web.BaseRequest) -> None:
+    """Drop a request's connection, if it is still open. aiohttp then cancels the request's handler."""
+    if request.transport is not None:
+        request.transport.abort()
+
+
 def sanitize_text(text: str) -> str:
     """Replace the lone surrogates in a header or path so that it can be encoded as JSON."""
     return text.encode("utf-8", "replace").decode()

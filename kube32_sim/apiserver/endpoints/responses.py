@@ -7,7 +7,8 @@ the response's Content-Type.
 import asyncio
 import struct
 import zlib
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 import orjson
@@ -19,6 +20,16 @@ from kube32_sim.apimachinery.output.terminal import escape_unprintable
 from kube32_sim.apimachinery.serializer import negotiation, yamltext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.caches import memoize_short_strings
+
+
+@dataclass(frozen=True, slots=True)
+class NonResourceResponse:
+    """The body, status and headers returned by a non-resource endpoint."""
+
+    body: bytes
+    content_type: str = negotiation.JSON
+    status: int = 200
+    headers: Mapping[str, str] = field(default_factory=dict)
 
 
 class LazyList(NamedTuple):
@@ -110,7 +121,6 @@ GZIP_THRESHOLD = 128 << 10  # as in upstream, only larger responses are compress
 OFFLOAD_THRESHOLD = 64 << 10  # larger bodies are encoded and compressed in a thread
 MAX_TOTAL_WARNING_LENGTH = 4096
 MAX_WARNING_LENGTH = 256  # applies only if the total is exceeded, as in upstream
-PLAIN_TEXT = "text/plain; charset=utf-8"
 # For a response without a Date, aiohttp calls `time.time`, which a test may have mocked. The server fills in the value.
 BLANK_DATE = (hdrs.DATE, "")
 JSON_HEADERS = ((hdrs.CONTENT_TYPE, negotiation.JSON), (hdrs.CACHE_CONTROL, "no-cache, private"), BLANK_DATE)
@@ -164,7 +174,9 @@ def encode_status(error: ApiError) -> bytes:
 def build_error_response(error: ApiError, accept: str = "", *, plain_errors: bool) -> web.Response:
     """Build a response with the error's Status or, if `plain_errors` is set, with its plain form if it has one."""
     if plain_errors and error.plain is not None:
-        return build_response(error.plain.text.encode(), error.plain.code, PLAIN_TEXT, extra=error.headers)
+        return build_response(
+            error.plain.text.encode(), error.plain.code, negotiation.TEXT_CONTENT_TYPE, extra=error.headers
+        )
     content_type = negotiation.negotiate_error(accept).content_type
     return build_response(encode_status(error), error.code, content_type, extra=error.headers)
 

@@ -227,7 +227,7 @@ class WatchStream:
         self.broadcaster = broadcaster
         self._resource_type = resource_type
         self.group_resource = resource_type.group_resource
-        self._selection = selection
+        self.selection = selection
         chunked = request.version >= HttpVersion11 and not websocket
         self.encoder = WatchEncoder(resource_type, response_format, chunked, protobuf, websocket)
         self._options = options
@@ -243,10 +243,6 @@ class WatchStream:
         self._streams = StreamTracker()
         self._interceptor: WatchInterceptor | None = None
         self._when_live: list[Callable[[], None]] = []
-
-    @property
-    def selection(self) -> Selection:
-        return self._selection
 
     @property
     def is_done(self) -> bool:
@@ -270,7 +266,7 @@ class WatchStream:
             self._watcher.go_live()
 
     def _add_watcher(self) -> Watcher:
-        add_watcher = partial(self.broadcaster.add_watcher, self.group_resource, self._selection)
+        add_watcher = partial(self.broadcaster.add_watcher, self.group_resource, self.selection)
         if self._resource_type.converter is not None:
             return add_watcher(PassthroughEncoder(), self._enqueue, self.terminate, MAX_UNCONVERTED_EVENTS)
         return add_watcher(self.encoder, self._deliver, self.terminate, self._streams.max_backlog_bytes)
@@ -284,7 +280,7 @@ class WatchStream:
             initial_events = self._list_initial_events()
             if self._resource_type.converter is not None:
                 since = self._options.since or (None if self._options.send_initial_events else self._start)
-                self._converter = WatchConverter(self._store, self._resource_type, self._selection, since)
+                self._converter = WatchConverter(self._store, self._resource_type, self.selection, since)
                 initial_events = list(filter(None, [await self._converter.convert(*event) for event in initial_events]))
             await response.prepare(self._request)
             await self._send_initial_events(response, initial_events)
@@ -354,11 +350,11 @@ class WatchStream:
         if since is None:
             existing = (
                 self._options.send_initial_events
-                and list_page(self._store, self._resource_type, self._selection, revision=revision).items
+                and list_page(self._store, self._resource_type, self.selection, revision=revision).items
             )
             return [("ADDED", stored) for stored in existing or ()]
         events = self._registry.list_events_since(self.group_resource, since)
-        transitions = (self._selection.translate_event(event) for event in events if event.revision <= revision)
+        transitions = (self.selection.translate_event(event) for event in events if event.revision <= revision)
         return [step for step in transitions if step is not None]
 
     async def _send_initial_events(
@@ -435,9 +431,8 @@ class WatchStream:
     def terminate(self) -> None:
         """Disconnect a slow client, which is expected to list and watch again."""
         self._streams.rejections.log_limit(BACKLOG_FLAGS, "disconnected a watch client that was reading too slowly")
-        transport = self._request.transport
-        if transport is not None:
-            transport.abort()
+        if self._request.transport is not None:
+            self._request.transport.abort()
         self.end()
 
     def _encode_bookmark(self, revision: int, annotations: dict[str, str] | None = None) -> bytes:

@@ -17,7 +17,7 @@ from kube32_sim.apimachinery.paths import Endpoint, Query, RequestTarget
 from kube32_sim.apimachinery.remote_command import STREAM_SUBRESOURCES
 from kube32_sim.apimachinery.util.durations import parse_go_duration
 from kube32_sim.apimachinery.util.throttle import WriteThrottle
-from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext, read_body
+from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext, abort_connection, read_body
 from kube32_sim.apiserver.endpoints.verbs import READ_VERBS
 from kube32_sim.options import Limits, format_flag_name
 
@@ -112,8 +112,7 @@ class Deadline:
             if self.timer is None:  # otherwise the client's own timeout expired
                 error.limit = format_flag_name("request_timeout")
             return error
-        if self.request.transport is not None:
-            self.request.transport.abort()
+        abort_connection(self.request)
         return ConnectionResetError("timed out sending the response")
 
 
@@ -124,9 +123,6 @@ class DeadlineTracker:
         self.seconds = seconds
         self._in_flight: dict[Deadline, None] = {}  # ordered by expiry
         self._check_scheduled = False
-
-    def __len__(self) -> int:
-        return len(self._in_flight)
 
     def start(self, request: web.BaseRequest, seconds: float = 0.0) -> Deadline:
         """Start a request's deadline. A nonzero `seconds` shortens the server's timeout but cannot extend it."""

@@ -4,7 +4,6 @@ import mmap
 import os
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from functools import cached_property
 from itertools import accumulate, chain
 from types import MappingProxyType
 from typing import TYPE_CHECKING
@@ -20,7 +19,7 @@ from kube32_sim.storage.watch import WatchBroadcaster
 from kube32_sim.version import GIT_VERSION, VERSION
 
 if TYPE_CHECKING:
-    from prometheus_client import CollectorRegistry, Metric
+    from prometheus_client import Metric
 
 _PROCESS_START_TIME = RealClock().now()
 InflightCounter = Callable[[], Mapping[str, int]]
@@ -63,15 +62,7 @@ class MetricsCollector:
         """Render the cluster's metrics in the Prometheus text format."""
         from prometheus_client import generate_latest
 
-        return generate_latest(self._registry).decode()
-
-    @cached_property
-    def _registry(self) -> CollectorRegistry:
-        from prometheus_client import CollectorRegistry
-
-        registry = CollectorRegistry()
-        registry.register(self)
-        return registry
+        return generate_latest(self).decode()
 
     def collect(self) -> Iterator[Metric]:
         """Yield the metric families that have samples. Those of deleted CRDs are dropped first."""

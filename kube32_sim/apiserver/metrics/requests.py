@@ -3,13 +3,13 @@
 from collections import Counter
 
 from kube32_sim.apimachinery.paths import RequestInfo
+from kube32_sim.apimachinery.remote_command import STREAM_SUBRESOURCES
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.util.metrics import REQUEST_BUCKETS, Histogram
 
 _LabelPairs = tuple[tuple[str, str], ...]
 _VERB_LABELS = {"create": "POST", "update": "PUT"}  # other verbs are simply uppercased
 _NON_RESOURCE_ROUTES = frozenset(("health", "version", "metrics", "openapi", "discovery"))
-_STREAMING_SUBRESOURCES = frozenset(("log", "exec", "attach", "portforward"))  # excluded from latency histograms
 
 
 class _Series:
@@ -63,7 +63,7 @@ class RequestMetrics:
     def _create_series(self, info: RequestInfo | None, method: str, code: int) -> _Series:
         labels = _build_labels(info, method)
         long_running = info is not None and (
-            info.verb in ("watch", "connect") or info.subresource in _STREAMING_SUBRESOURCES
+            info.verb in ("watch", "connect") or info.subresource in STREAM_SUBRESOURCES
         )
         duration = (
             None if long_running else self._durations.setdefault(tuple(labels.items()), Histogram(REQUEST_BUCKETS))

@@ -6,7 +6,6 @@ webhooks, one reinvocation round if the object changed, validating policies, val
 """
 
 from collections.abc import Callable, Collection, Sequence
-from typing import Protocol
 
 import orjson
 
@@ -17,31 +16,17 @@ from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.strategy import ObjectReader
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.conversion import run_with_conversions
-from kube32_sim.apiserver.admission.request import CREATE, AdmissionRequest, PolicyDispatcher
+from kube32_sim.apiserver.admission.request import CREATE, AdmissionRequest
+from kube32_sim.apiserver.admission.webhook.dispatcher import WebhookDispatcher
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
+from kube32_sim.apiserver.registry.policies import PolicyDispatcher
 from kube32_sim.apiserver.registry.write import SubresourceView, Write
-from kube32_sim.options.admission import DEFAULT_PLUGINS
 
 INVALID_MANAGED_FIELDS_WARNING = (
     ".metadata.managedFields was in an invalid state after admission; this could be caused by an outdated mutating "
     "admission controller; please fix your requests: the entries cannot be read"
 )
 _OPTIONS_API_VERSION = "meta.k8s.io/v1"
-
-
-class WebhookDispatcher(Protocol):
-    """Dispatcher for all admission webhooks; the asynchronous counterpart of `PolicyDispatcher`."""
-
-    @property
-    def is_active(self) -> bool: ...
-
-    def handles(self, resource_type: ResourceType, subresource: str, operation: str) -> bool: ...
-
-    async def mutate(self, request: AdmissionRequest, *, reinvocation: bool) -> None: ...
-
-    async def validate(self, request: AdmissionRequest) -> None: ...
-
-    async def stop(self) -> None: ...
 
 
 class DynamicAdmission:
@@ -54,37 +39,32 @@ class DynamicAdmission:
         self,
         table: ResourceTable,
         cluster: ObjectReader,
-        policies: PolicyDispatcher | None = None,
-        webhooks: WebhookDispatcher | None = None,
-        plugins: Collection[str] = DEFAULT_PLUGINS,
+        policies: PolicyDispatcher,
+        webhooks: WebhookDispatcher,
+        plugins: Collection[str],
     ) -> None:
         self._table = table
         self._cluster = cluster
         self.policies = policies
         self.webhooks = webhooks
         self.plugins = plugins
-        self._dispatchers = [dispatcher for dispatcher in (policies, webhooks) if dispatcher is not None]
 
     async def stop(self) -> None:
-        if self.webhooks is not None:
-            await self.webhooks.stop()
+        await self.webhooks.stop()
 
     @property
     def is_active(self) -> bool:
-        for dispatcher in self._dispatchers:  # noqa: SIM110 - every heartbeat asks, and a generator is slower
-            if dispatcher.is_active:
-                return True
-        return False
+        return self.policies.is_active or self.webhooks.is_active
 
     def handles(self, resource_type: ResourceType, subresource: str, operation: str) -> bool:
         """Return whether any policy or webhook could match a write."""
         return any(
             dispatcher.is_active and dispatcher.handles(resource_type, subresource, operation)
-            for dispatcher in self._dispatchers
+            for dispatcher in (self.policies, self.webhooks)
         )
 
     def may_call_webhook(self, resource_type: ResourceType, subresource: str, operation: str) -> bool:
-        return self.webhooks is not None and self.webhooks.handles(resource_type, subresource, operation)
+        return self.webhooks.handles(resource_type, subresource, operation)
 
     def create_attempt(self, write: Write) -> AdmissionAttempt:
         """Create the AdmissionAttempt that runs the policies and webhooks for one preparation of a write."""

@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.group_resources import BLOBS, BUDGETS
-from kube32_sim.apimachinery.meta import get_annotations, set_condition
+from kube32_sim.apimachinery.meta import find_condition, get_annotations, set_condition
 from kube32_sim.apimachinery.options import DeleteOptions, parse_delete_options
 from kube32_sim.apimachinery.selectors import compile_label_selector
 from kube32_sim.apimachinery.types import JsonObject
@@ -161,8 +161,7 @@ def _check_and_decrement(budget: JsonObject, pod_name: str, now: str) -> JsonObj
 
 def _describe_violation(status: JsonObject) -> str:
     """Return a message that explains why a PodDisruptionBudget allows no disruption."""
-    conditions = status.get("conditions") or ()
-    condition: JsonObject = next((item for item in conditions if item.get("type") == "DisruptionAllowed"), {})
+    condition = find_condition({"status": status}, "DisruptionAllowed")
     message = condition.get("message", "") if condition.get("status") == "False" else ""
     reason = condition.get("reason", "")
     if message and reason == "SyncFailed":

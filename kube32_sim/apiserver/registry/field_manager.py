@@ -56,6 +56,7 @@ from kube32_sim.apimachinery.redaction import SENSITIVE_KINDS, redact_message
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.schema import OBJECT_META
 from kube32_sim.apimachinery.serializer.decode import decode_value
+from kube32_sim.apimachinery.serializer.jsontext import try_loads_object
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.caches import ContentCache
 from kube32_sim.apis import conversion
@@ -545,11 +546,8 @@ def _find_last_applied_fields(write: ManagedWrite, live: JsonObject) -> dict[str
 
     The result is empty if the annotation is missing, invalid or written for another API version.
     """
-    try:
-        config = orjson.loads(_get_last_applied(live))
-    except orjson.JSONDecodeError:
-        return {}
-    if not isinstance(config, dict) or config.pop("apiVersion", None) != write.version:
+    config = try_loads_object(_get_last_applied(live))
+    if config is None or config.pop("apiVersion", None) != write.version:
         return {}
     config.pop("kind", None)
     if validate_value(write.shape, config):

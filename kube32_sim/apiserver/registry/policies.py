@@ -1,24 +1,19 @@
-"""Cache compiled admission policies, and maintain the status of ValidatingAdmissionPolicies.
+"""Cache compiled admission policies, and find the ones that match a request.
 
 `apiserver.admission.policy` evaluates the policies, and `dynamic_admission` decides when they run.
 """
 
-import logging
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Callable, Sequence
 from functools import cache, partial
 from typing import TYPE_CHECKING, NamedTuple
 
 from kube32_sim.apimachinery.authorization import Authorizer
-from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.group_resources import VALIDATING_POLICIES
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
-from kube32_sim.apimachinery.util.offload import run_on_event_loop, run_step
+from kube32_sim.apimachinery.util.offload import run_on_event_loop
 from kube32_sim.apis.admissionregistration import ADMISSION_GROUP
 from kube32_sim.apiserver.admission.matching import EquivalentResourceMapper, RequestMatcher, build_policy_matcher
 from kube32_sim.apiserver.admission.request import DELETE, AdmissionRequest
-from kube32_sim.apiserver.registry.interfaces import WriteRequest
-from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
 
@@ -51,6 +46,7 @@ class _PolicySource:
     def __init__(
         self,
         store: Store,
+        table: ResourceTable,
         group_resources: tuple[GroupResource, GroupResource],
         compile_policy: Callable[[JsonObject], Policy],
     ):
@@ -58,8 +54,7 @@ class _PolicySource:
         self._policies, self._bindings = group_resources
         self._compile_policy = compile_policy
         self._compiled: dict[tuple[GroupResource, str], tuple[int, _LazyPolicy | Binding]] = {}
-        self._match_cache: dict[_RequestKey, _BoundPolicies] = {}
-        self._table_version = -1
+        self._match_cache: dict[_RequestKey, _BoundPolicies] = table.create_cache()
         self._bound: _BoundPolicies | None = None
         self.is_active = self._has_policies()
         store.subscribe(self._invalidate, group_resources)
@@ -78,13 +73,9 @@ class _PolicySource:
         resource_type: ResourceType,
         subresource: str,
         operation: str,
-        table: ResourceTable,
         equivalents: EquivalentResourceMapper,
     ) -> _BoundPolicies:
         """Return the policies that could match an operation on a resource, with their bindings."""
-        if self._table_version != table.generation:
-            self._table_version = table.generation
-            self._match_cache.clear()
         key = (resource_type, subresource, operation)
         policies = self._match_cache.get(key)
         if policies is None:
@@ -146,27 +137,31 @@ def _compile_mutating(obj: JsonObject) -> Policy:
     return compile_mutating(obj)
 
 
-class StorePolicyDispatcher:
-    """The `PolicyDispatcher` for validating and mutating admission policies."""
+class PolicyDispatcher:
+    """Evaluates the validating and mutating admission policies synchronously.
+
+    `is_active` (whether policies exist) and `handles` (whether any could match) decide whether a write needs it.
+    """
 
     def __init__(self, store: Store, table: ResourceTable, authorizer: Authorizer) -> None:
-        self._table = table
         self._authorizer = authorizer
         self._equivalents = EquivalentResourceMapper(table)
-        self._validating = _PolicySource(store, _VALIDATING, _compile_validating)
-        self._mutating = _PolicySource(store, _MUTATING, _compile_mutating)
+        self._validating = _PolicySource(store, table, _VALIDATING, _compile_validating)
+        self._mutating = _PolicySource(store, table, _MUTATING, _compile_mutating)
 
     @property
     def is_active(self) -> bool:
         return self._validating.is_active or self._mutating.is_active
 
     def handles(self, resource_type: ResourceType, subresource: str, operation: str) -> bool:
-        if resource_type.group_resource in _EXEMPT_RESOURCES or not resource_type.is_stored:
-            return False
         policies = self._find_matching(self._validating, resource_type, subresource, operation)
         return bool(policies or self._find_matching(self._mutating, resource_type, subresource, operation))
 
     def mutate(self, request: AdmissionRequest, *, reinvocation: bool) -> None:
+        """Mutate the request's object. Raise ApiError to deny the request.
+
+        On reinvocation, only policies whose reinvocationPolicy is IfNeeded run.
+        """
         if request.operation != DELETE:
             bound = self._find_for_request(self._mutating, request)
             if bound:
@@ -175,6 +170,7 @@ class StorePolicyDispatcher:
                 mutate(bound, request, self._equivalents, self._authorizer, reinvocation=reinvocation)
 
     def validate(self, request: AdmissionRequest) -> None:
+        """Validate the request. Raise ApiError to deny it."""
         bound = self._find_for_request(self._validating, request)
         if not bound:
             return
@@ -183,65 +179,12 @@ class StorePolicyDispatcher:
         validate(bound, request, self._equivalents, self._authorizer)
 
     def _find_for_request(self, source: _PolicySource, request: AdmissionRequest) -> Sequence[PolicyWithBindings]:
-        if request.resource_type.group_resource in _EXEMPT_RESOURCES or not request.resource_type.is_stored:
-            return ()
         matching = self._find_matching(source, request.resource_type, request.subresource, request.operation)
         return [(policy.compile(), bindings) for policy, bindings in matching]
 
     def _find_matching(
         self, source: _PolicySource, resource_type: ResourceType, subresource: str, operation: str
     ) -> _BoundPolicies:
-        if not source.is_active:
+        if not source.is_active or resource_type.group_resource in _EXEMPT_RESOURCES or not resource_type.is_stored:
             return ()
-        return source.find_matching(resource_type, subresource, operation, self._table, self._equivalents)
-
-
-log = logging.getLogger(__name__)
-
-MANAGER = "validatingadmissionpolicy-status-controller"
-
-
-async def sync_policy_statuses(registry: Registry) -> None:
-    """Update the status of every ValidatingAdmissionPolicy whose observedGeneration is out of date."""
-    update_status = create_status_updater(registry)
-    for stored in registry.store.list(VALIDATING_POLICIES):
-        try:
-            await update_status(stored)
-        except ApiError as error:
-            log.warning("failed to update the status of policy %s at startup: %s", stored.name, error.message)
-
-
-def create_status_updater(registry: Registry) -> Callable[[StoredObject], Awaitable[None]]:
-    """Return a post-write hook that type-checks a policy and records the result in its status."""
-
-    async def update_status(stored: StoredObject) -> None:
-        current = registry.store.get(VALIDATING_POLICIES, stored.key)
-        if current is None or current.deleting:
-            return
-        generation = current.get_object()["metadata"].get("generation")
-        if (current.get_object().get("status") or {}).get("observedGeneration") == generation:
-            return
-        from kube32_sim.apiserver.admission.policy.typechecking import collect_type_warnings
-
-        request = WriteRequest(
-            registry.table.get_by_group_resource(VALIDATING_POLICIES),
-            "",
-            stored.name,
-            subresource="status",
-            manager=MANAGER,
-        )
-
-        warnings = await run_step(collect_type_warnings, current.get_object(), registry.table)
-        type_checking = {"expressionWarnings": warnings} if warnings else {}
-
-        def set_status(obj: JsonObject) -> JsonObject:
-            status = {"observedGeneration": generation, "typeChecking": type_checking}
-            return {**obj, "metadata": dict(obj["metadata"]), "status": {**(obj.get("status") or {}), **status}}
-
-        latest = registry.store.get(
-            VALIDATING_POLICIES, stored.key
-        )  # The policy can change while type checking is offloaded.
-        if latest and latest.uid == current.uid and latest.get_object()["metadata"].get("generation") == generation:
-            await registry.patch(request, set_status)
-
-    return update_status
+        return source.find_matching(resource_type, subresource, operation, self._equivalents)

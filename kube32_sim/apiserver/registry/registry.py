@@ -77,10 +77,10 @@ PostWriteHook = Callable[[StoredObject], Awaitable[None]]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RegistryExtensions:
-    """The optional parts of a registry.
+    """The parts of a registry that depend on the profile and the options.
 
     Attributes:
-        dynamic_admission: The admission policies and webhooks. By default, there are none.
+        dynamic_admission: The admission policies and webhooks.
         webhook_client: Calls conversion webhooks.
         pod_binding: Schedules pods when they are created. None if no scheduler does that.
         service_allocation: None if Services get no addresses or ports.
@@ -92,7 +92,7 @@ class RegistryExtensions:
 
     authorizer: Authorizer = ALWAYS_ALLOW
     signing_key: SigningKey | None = None
-    dynamic_admission: DynamicAdmission | None = None
+    dynamic_admission: DynamicAdmission
     webhook_client: WebhookClient | None = None
     pod_binding: PodBindingHook | None = None
     service_allocation: ServiceAllocationHook | None = None
@@ -125,7 +125,7 @@ class Registry:
         self.admission_config = config
         self.signing_key = extensions.signing_key or SigningKey()
         self.lookup = StoreObjectReader(store)
-        self.dynamic_admission = extensions.dynamic_admission or DynamicAdmission(table, self.lookup)
+        self.dynamic_admission = extensions.dynamic_admission
         self.webhook_client = extensions.webhook_client
         self.pod_binding = extensions.pod_binding
         self.service_allocation = extensions.service_allocation
@@ -252,11 +252,8 @@ class Registry:
         create = self._begin_create(request, identity.prepare_upsert(request, obj))
         create.managed = True
         create.modules = modules
-        try:
+        with errors.ignore_api_error("AlreadyExists"):
             return await self._execute(create)
-        except errors.ApiError as error:
-            if error.reason != "AlreadyExists":
-                raise
 
         try:
             return await self._execute(update)  # Another request created the object in the meantime.

@@ -16,7 +16,7 @@ from kube32_sim.apimachinery.authorization import AuthorizationAttributes
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.paths import Endpoint, Query, RequestInfo, RequestTarget
 from kube32_sim.apimachinery.redaction import is_sensitive_path
-from kube32_sim.apimachinery.remote_command import RemoteCommands
+from kube32_sim.apimachinery.remote_command import SESSION_SUBRESOURCES, RemoteCommands
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apimachinery.util.caches import memoize_short_strings
 from kube32_sim.apimachinery.util.ids import IdGenerator
@@ -26,7 +26,6 @@ from kube32_sim.apiserver.authentication import impersonation
 from kube32_sim.apiserver.authentication.authenticator import Authenticator
 from kube32_sim.apiserver.authentication.local_users import OTHER_USER_DENIAL
 from kube32_sim.apiserver.authorization import (
-    POD_CONNECT_SUBRESOURCES,
     authorize,
     authorize_create_on_update,
     authorize_pod_connection,
@@ -35,7 +34,12 @@ from kube32_sim.apiserver.authorization import (
 from kube32_sim.apiserver.endpoints import board_requests
 from kube32_sim.apiserver.endpoints.aggregation import reject_aggregated
 from kube32_sim.apiserver.endpoints.non_resource import NonResourceHandler
-from kube32_sim.apiserver.endpoints.request_context import BufferedRequest, HandlerFunc, RequestContext
+from kube32_sim.apiserver.endpoints.request_context import (
+    BufferedRequest,
+    HandlerFunc,
+    RequestContext,
+    abort_connection,
+)
 from kube32_sim.apiserver.endpoints.responses import (
     build_error_response,
     build_plain_not_found_response,
@@ -206,9 +210,9 @@ class ApiHandler:
             raise
         except Exception:
             _log_internal_error(request)
-            if request.writer.output_size and request.transport is not None:
+            if request.writer.output_size:
                 # The response has started, so only a closed connection can show the client that it is incomplete.
-                request.transport.abort()
+                abort_connection(request)
             message = "internal error in the simulator; see its log for details"
             response = self._build_error_response(ApiError(503, "ServiceUnavailable", message), "")
         routed = holder.info if holder.is_routed else None
@@ -225,7 +229,7 @@ class ApiHandler:
         path, query, info, attributes = _parse_request_line(f"{request.method} {request.rel_url.raw_path_qs}")
         holder.info = info
         if info.kind == "other" and is_ui_path(path):
-            self.authenticator.check_origin(request)
+            self.authenticator.origins.check(request)
             return serve_file(request, path, self._cluster_id)
         is_public = info.kind in ("health", "version")
         if cast("Connection", request.protocol).is_from_other_user and not is_public:
@@ -242,7 +246,7 @@ class ApiHandler:
         authorizer = self._registry.authorizer
         if impersonation.is_impersonation_requested(request.headers):
             user = impersonation.impersonate(user, request.headers, authorizer, attributes)
-        if info.subresource in POD_CONNECT_SUBRESOURCES and info.plural == "pods":
+        if info.subresource in SESSION_SUBRESOURCES and info.plural == "pods":
             authorize_pod_connection(authorizer, user, attributes, request)
         else:
             authorize(authorizer, user, attributes)

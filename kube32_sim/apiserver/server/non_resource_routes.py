@@ -1,7 +1,7 @@
 """Route the requests that name no resource: discovery, OpenAPI, OpenID, health checks and metrics."""
 
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import partial
 
 from aiohttp import web
@@ -54,9 +54,7 @@ class NonResourceRouter:
         if request.method != "GET" and has_route(info):
             raise errors.method_not_allowed()
         documents = self.request_filter.select_documents(request, info) if self.request_filter else self.documents
-        handle = partial(
-            documents.handle, replace(info, verb="get"), query, accept, request.headers.get("If-None-Match", "")
-        )
+        handle = partial(documents.handle, info, query, accept, request.headers.get("If-None-Match", ""))
         page = await offload(handle) if info.kind == "openapi" else handle()
         if page is None:
             return build_plain_not_found_response()

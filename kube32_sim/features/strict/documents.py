@@ -11,7 +11,8 @@ from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import sim
 from kube32_sim.apiserver.endpoints.discovery import build_version_info
-from kube32_sim.apiserver.endpoints.non_resource import NonResourceHandler, NonResourceResponse
+from kube32_sim.apiserver.endpoints.non_resource import NonResourceHandler
+from kube32_sim.apiserver.endpoints.responses import NonResourceResponse
 from kube32_sim.features.strict.surface import SERVED_RESOURCES
 from kube32_sim.version import KUBE32_VERSION
 

@@ -161,7 +161,6 @@ class BoardRunner:
             async with _build_cluster(strict=self.strict, host=self.host, port=self.port) as cluster:
                 self.port = cluster.port
                 # A board may know this machine by any name, or reach it through a forwarded port.
-                assert cluster.handler.authenticator.origins is not None
                 cluster.handler.authenticator.origins.any_host = True
                 bench = Bench(cluster, None, self.timeout)
                 bench.lease_seconds = lease_seconds  # A board with a long Lease is slow to notice the new cluster.

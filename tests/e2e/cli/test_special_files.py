@@ -11,10 +11,10 @@ from pathlib import Path
 import pytest
 
 from kube32_sim.apimachinery.util import special_files
-from kube32_sim.apiserver.authentication.authenticator import TokenFileError, read_tokens
+from kube32_sim.apiserver.authentication.authenticator import read_tokens
 from kube32_sim.client.kubeconfig import Access, KubeconfigError, write_kubeconfig
 from kube32_sim.features.snapshot.files import is_stream, open_writer
-from kube32_sim.options import CommandError
+from kube32_sim.options import CommandError, OptionError
 
 ACCESS = Access("http://127.0.0.1:1")
 TOKENS = b'root,admin,1,"system:masters"\n'
@@ -119,5 +119,5 @@ def test_token_file_can_be_pipe_with_slow_writer(tmp_path: Path) -> None:
 
 def test_token_fifo_without_writer_times_out(fifo: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(special_files, "TIMEOUT_SECONDS", 0.05)
-    with pytest.raises(TokenFileError, match=f"--token-file {fifo}: no data received"):
+    with pytest.raises(OptionError, match=f"--token-file {fifo}: no data received"):
         read_tokens(fifo)

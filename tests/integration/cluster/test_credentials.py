@@ -27,7 +27,7 @@ from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.cluster.credentials import ensure_ca
 from kube32_sim.cluster.engine import Engine
-from kube32_sim.cluster.initial_state import get_last_revision
+from kube32_sim.cluster.store_factory import has_objects
 from kube32_sim.options import ServeOptions
 from kube32_sim.storage.memory import MemoryStore
 from kube32_sim.storage.objects import Event
@@ -217,11 +217,11 @@ async def test_generated_ids_are_deterministic_and_unique_across_restarts(tmp_pa
     assert len({key for _, key in first if key.startswith("default/n-")}) == 12
 
 
-async def test_last_revision_is_zero_for_empty_store() -> None:
+async def test_store_has_objects_only_after_a_write() -> None:
     memory_store = store()
-    assert get_last_revision(memory_store) == 0
+    assert not has_objects(memory_store)
     await memory_store.create(("", "namespaces"), "a", {"metadata": {"name": "a", "uid": "u"}})
-    assert get_last_revision(memory_store) == memory_store.revision > 0
+    assert has_objects(memory_store)
 
 
 async def test_certificate_for_wildcard_host_covers_hostname_and_local_ips(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -3,9 +3,15 @@
 from kube32_sim.apimachinery.errors import ApiError, forbidden
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apiserver.admission.request import AdmissionRequest
 
 
-def build_forbidden_error(context: WriteContext, obj: JsonObject, reason: str) -> ApiError:
+def build_forbidden_error(
+    context: WriteContext | AdmissionRequest, obj: JsonObject, reason: str, *, cause: JsonObject | None = None
+) -> ApiError:
     metadata = obj.get("metadata") or {}
     name = context.name or metadata.get("name") or metadata.get("generateName") or "Unknown"
-    return forbidden(context.resource_type.group, context.resource_type.plural, name, reason)
+    error = forbidden(context.resource_type.group, context.resource_type.plural, name, reason)
+    if cause is not None:
+        error.details = {**(error.details or {}), "causes": [cause]}
+    return error

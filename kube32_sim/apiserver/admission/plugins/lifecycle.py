@@ -31,14 +31,12 @@ def check_namespace(verb: str, obj: JsonObject, context: WriteContext, *, requir
     if namespace.get("status", {}).get("phase") == "Terminating":
         name = context.namespace
         reason = f"unable to create new content in namespace {name} because it is being terminated"
-        error = build_forbidden_error(context, obj, reason)
         cause = {
             "reason": "NamespaceTerminating",
             "message": f"namespace {name} is being terminated",
             "field": "metadata.namespace",
         }
-        error.details = {**(error.details or {}), "causes": [cause]}
-        raise error
+        raise build_forbidden_error(context, obj, reason, cause=cause)
 
 
 def check_namespace_deletion(obj: JsonObject, old: JsonObject | None, context: WriteContext) -> None:

@@ -38,6 +38,4 @@ def validate(pod: JsonObject, old: JsonObject | None, context: WriteContext) -> 
 
 def _build_error(context: WriteContext, pod: JsonObject, cause: str, problem: str) -> ApiError:
     """Build a 403 with a cause, by which a client can tell that it must replace the pod instead."""
-    error = build_forbidden_error(context, pod, problem)
-    error.details = {**(error.details or {}), "causes": [{"reason": cause}]}
-    return error
+    return build_forbidden_error(context, pod, problem, cause={"reason": cause})

@@ -7,7 +7,7 @@ level of a namespace returns warnings about the existing pods that violate it.
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import cache, partial
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from kube32_sim.apimachinery.errors import FieldError, invalid, invalid_value
 from kube32_sim.apimachinery.group_resources import (
@@ -21,6 +21,7 @@ from kube32_sim.apimachinery.group_resources import (
     REPLICATION_CONTROLLERS,
     STATEFUL_SETS,
 )
+from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.integers import parse_clamped
@@ -378,9 +379,8 @@ def collect_warnings(obj: JsonObject, context: WriteContext) -> list[str]:
     level, version = _get_policy(context, "warn")
     if not level:
         return []
-    spec: Any = obj
-    for key in (*POD_TEMPLATE_PATHS.get(context.resource_type.group_resource, ()), "spec"):
-        spec = (spec or {}).get(key)
+    path = POD_TEMPLATE_PATHS.get(context.resource_type.group_resource, ())
+    spec = get_nested(obj, ".".join((*path, "spec")))
     violations = format_violations(spec or {}, level, version)
     return [f'would violate PodSecurity "{level}:{version}": {violations}'] if violations else []
 

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from kube32_sim.apimachinery.errors import ApiError, forbidden
+from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.groupkinds import split_api_version
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.selectors import compile_label_selector
@@ -103,14 +103,7 @@ class Binding(NamedTuple):
     actions: tuple[str, ...]
 
 
-class CommonPolicyFields(NamedTuple):
-    """Constructor arguments for a `Policy`, and the compiler for its remaining expressions."""
-
-    fields: JsonObject
-    compiler: ExpressionCompiler
-
-
-def compile_common_fields(obj: JsonObject) -> CommonPolicyFields:
+def compile_common_fields(obj: JsonObject) -> tuple[JsonObject, ExpressionCompiler]:
     """Compile the fields that validating and mutating policies share."""
     spec = obj["spec"]
     params = spec.get("paramKind")
@@ -129,7 +122,7 @@ def compile_common_fields(obj: JsonObject) -> CommonPolicyFields:
             for item in spec.get("variables") or ()
         },
     }
-    return CommonPolicyFields(fields, compiler)
+    return fields, compiler
 
 
 def compile_binding(obj: JsonObject) -> Binding:
@@ -214,12 +207,3 @@ def _collect_params(
     if param_type is None or binding.param_ref is None:
         return (None,)
     return find_params(param_type, binding.param_ref, get_namespace_name(request), request.cluster)
-
-
-def build_forbidden_error(request: AdmissionRequest, message: str) -> ApiError:
-    """Build a 403 error for the request's object, with `message` repeated as its cause."""
-    metadata = (request.obj or {}).get("metadata") or {}
-    name = request.name or metadata.get("name") or metadata.get("generateName") or "Unknown"
-    error = forbidden(request.resource_type.group, request.resource_type.plural, name, message)
-    error.details = {**(error.details or {}), "causes": [{"message": message}]}
-    return error

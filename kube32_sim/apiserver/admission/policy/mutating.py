@@ -33,12 +33,12 @@ from kube32_sim.apis.admissionregistration.literals import strip_type_tags, vali
 from kube32_sim.apis.cel.functions.times import format_time
 from kube32_sim.apis.cel.messages import LIMIT_EXCEEDED
 from kube32_sim.apiserver.admission.matching import EquivalentResourceMapper
+from kube32_sim.apiserver.admission.plugins.errors import build_forbidden_error
 from kube32_sim.apiserver.admission.policy.compiled import (
     Policy,
     PolicyFailure,
     PolicyInvocation,
     PolicyWithBindings,
-    build_forbidden_error,
     compile_common_fields,
     find_invocations,
 )
@@ -217,7 +217,7 @@ def _build_denied_error(request: AdmissionRequest, failures: Sequence[tuple[str,
     As in upstream, the status code is 403 even if the reason is Invalid.
     """
     message, reason = failures[0]
-    details = build_forbidden_error(request, message).details or {}
+    details = build_forbidden_error(request, request.obj or {}, message).details or {}
     details["causes"] = [{"message": message} for message, _ in failures]
     return ApiError(403, reason or "Forbidden", message, details)
 

@@ -5,6 +5,7 @@ because an error in one denies the request, but their values are discarded.
 """
 
 from collections.abc import Iterable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
@@ -15,12 +16,12 @@ from kube32_sim.apis.admissionregistration.expressions import Expression, Expres
 from kube32_sim.apis.cel.budget import OUT_OF_BUDGET_MSG, EvaluationBudget
 from kube32_sim.apis.cel.types import BOOL, NULL, STRING
 from kube32_sim.apiserver.admission.matching import EquivalentResourceMapper
+from kube32_sim.apiserver.admission.plugins.errors import build_forbidden_error
 from kube32_sim.apiserver.admission.policy.compiled import (
     Binding,
     Policy,
     PolicyFailure,
     PolicyWithBindings,
-    build_forbidden_error,
     compile_common_fields,
     find_invocations,
 )
@@ -109,7 +110,8 @@ def validate(
 
 def _build_denied_error(request: AdmissionRequest, policy: Policy, binding: Binding | None, denial: Denial) -> ApiError:
     subject = f"ValidatingAdmissionPolicy '{policy.name}'" + (f" with binding '{binding.name}'" if binding else "")
-    error = build_forbidden_error(request, f"{subject} denied request: {denial.message}")
+    message = f"{subject} denied request: {denial.message}"
+    error = build_forbidden_error(request, request.obj or {}, message, cause={"message": message})
     error.reason = denial.reason or "Invalid"
     error.code = _CODES_BY_REASON.get(error.reason, 422)
     return error
@@ -158,10 +160,8 @@ def _evaluate_message(validation: Validation, evaluation: EvaluationContext) -> 
     """
     result: Any = ""
     if validation.message is not None:
-        try:
+        with suppress(ExpressionError):
             result = evaluation.evaluate(validation.message)
-        except ExpressionError:
-            result = ""
     text = result.strip() if isinstance(result, str) else ""
     usable = text and "\n" not in text and len(text.encode()) <= MAX_MESSAGE_BYTES
     return text if usable else validation.fallback_message

@@ -55,8 +55,8 @@ class _ReinvocationContext:
         self.invoked.clear()
 
 
-class StoreWebhookDispatcher:
-    """Implementation of `WebhookDispatcher` that calls the webhooks configured in the store."""
+class WebhookDispatcher:
+    """Calls the admission webhooks that the store configures. The asynchronous counterpart of `PolicyDispatcher`."""
 
     def __init__(
         self,
@@ -206,14 +206,13 @@ class StoreWebhookDispatcher:
 
 
 def _apply_patch(obj: dict[str, Any], patch: Any) -> dict[str, Any]:
+    # As in upstream, these errors do not name the webhook.
     try:
         patched = apply_json_patch(obj, patch)
     except PatchNotApplicableError as error:
-        raise review.build_patch_failed_error(error.detail) from None
+        raise errors.internal_error(error.detail) from None
     except ApiError as error:
-        raise review.build_patch_failed_error(error.message) from None
+        raise errors.internal_error(error.message) from None
     if not isinstance(patched, dict):
-        raise review.build_patch_failed_error(
-            "json: cannot unmarshal array into Go value of type map[string]interface {}"
-        )
+        raise errors.internal_error("json: cannot unmarshal array into Go value of type map[string]interface {}")
     return patched

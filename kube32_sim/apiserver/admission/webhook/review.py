@@ -238,11 +238,6 @@ def build_patch_unsupported_error(name: str) -> ApiError:
     return errors.internal_error(f"admission webhook {format_go_value(name)} {reason}")
 
 
-def build_patch_failed_error(reason: str) -> ApiError:
-    """Build the error for a patch that cannot be applied. As in upstream, it does not name the webhook."""
-    return errors.internal_error(reason)
-
-
 def build_denied_error(name: str, status: JsonObject) -> ApiError:
     """Convert a webhook's denial to an ApiError. As in upstream, the code defaults to 400."""
     code = status.get("code", 0)

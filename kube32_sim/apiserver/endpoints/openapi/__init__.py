@@ -3,8 +3,3 @@
 Follows `vendor/k8s.io/kube-openapi/pkg` and `staging/src/k8s.io/apiextensions-apiserver/pkg/controller/openapi/builder`
 of Kubernetes 1.36.
 """
-
-from kube32_sim.apiserver.endpoints.openapi.documents import CRDSource
-from kube32_sim.apiserver.endpoints.openapi.handler import OpenAPIHandler, OpenAPIResponse
-
-__all__ = ["CRDSource", "OpenAPIHandler", "OpenAPIResponse"]

@@ -14,6 +14,7 @@ from typing import Any
 
 import orjson
 
+from kube32_sim.apimachinery.meta import get_conditions
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.schema import (
     EMBEDDED,
@@ -89,8 +90,10 @@ def build_schemaless_version(resource_type: ResourceType) -> PublishedVersion:
 
 
 def _is_rejected(crd: JsonObject) -> bool:
-    conditions = (crd.get("status") or {}).get("conditions") or ()
-    return any(condition.get("type") == "Established" and condition.get("status") != "True" for condition in conditions)
+    return any(
+        condition.get("type") == "Established" and condition.get("status") != "True"
+        for condition in get_conditions(crd)
+    )
 
 
 def _iter_served_versions(spec: JsonObject) -> Iterator[PublishedVersion]:

@@ -5,29 +5,21 @@ that accepts only protobuf gets a 406.
 """
 
 import hashlib
-from collections.abc import Mapping
+from dataclasses import replace
 from threading import Lock
-from typing import NamedTuple
 
-from kube32_sim.apimachinery.errors import method_not_allowed
+from kube32_sim.apimachinery.clock.real import RealClock
+from kube32_sim.apimachinery.clock.timestamps import format_http_date
 from kube32_sim.apimachinery.paths import Query, RequestInfo
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.serializer.negotiation import JSON, TEXT_CONTENT_TYPE, parse_accept
 from kube32_sim.apiserver.endpoints.openapi.documents import CRDSource, DocumentCache
+from kube32_sim.apiserver.endpoints.responses import NonResourceResponse
 
 PROTOBUF = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf"
 _DEPRECATED_PROTOBUF = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf"
 """The media type that Go clients request. Responses use `PROTOBUF`."""
-
-
-class OpenAPIResponse(NamedTuple):
-    """An HTTP response for an OpenAPI path. If `immutable` is true, clients can cache it indefinitely."""
-
-    status: int
-    body: bytes
-    content_type: str
-    headers: Mapping[str, str]
-    immutable: bool = False
+_YEAR = 365 * 86400
 
 
 class OpenAPIHandler:
@@ -37,27 +29,25 @@ class OpenAPIHandler:
         self._documents = DocumentCache(table, definitions)
         self._lock = Lock()  # Requests are handled in worker threads.
 
-    def handle(self, info: RequestInfo, query: Query, accept: str = "", if_none_match: str = "") -> OpenAPIResponse:
-        """Handle a request under `/openapi`. Raise a 405 ApiError for methods other than GET."""
-        if info.verb != "get":
-            raise method_not_allowed()
+    def handle(self, info: RequestInfo, query: Query, accept: str = "", if_none_match: str = "") -> NonResourceResponse:
+        """Handle a request under `/openapi`."""
         with self._lock:
             self._documents.refresh()
             return self._route(info, query, accept, if_none_match)
 
-    def _route(self, info: RequestInfo, query: Query, accept: str, if_none_match: str) -> OpenAPIResponse:
+    def _route(self, info: RequestInfo, query: Query, accept: str, if_none_match: str) -> NonResourceResponse:
         if info.rest == "v2":
             return self._handle_v2(accept, if_none_match)
         if info.rest == "v3":
             return _respond_with_etag(self._documents.encode_index(), TEXT_CONTENT_TYPE, if_none_match)
         name = info.rest.removeprefix("v3/")
         if name == info.rest or name not in self._documents:
-            return OpenAPIResponse(404, b"404 page not found\n", TEXT_CONTENT_TYPE, {})
+            return NonResourceResponse(b"404 page not found\n", TEXT_CONTENT_TYPE, 404)
         if _negotiate(accept, (JSON,)) is None:
             return _build_not_acceptable_response()
         return self._handle_v3(name, query.get("hash", ("",))[0], if_none_match)
 
-    def _handle_v2(self, accept: str, if_none_match: str) -> OpenAPIResponse:
+    def _handle_v2(self, accept: str, if_none_match: str) -> NonResourceResponse:
         media_type = _negotiate(accept, (JSON, PROTOBUF, _DEPRECATED_PROTOBUF))
         if media_type is None:
             return _build_not_acceptable_response()
@@ -67,18 +57,19 @@ class OpenAPIHandler:
             return _respond_with_etag(self._documents.get_json("v2"), JSON, if_none_match, tag)
         return _respond_with_etag(self._documents.get_v2_protobuf(), PROTOBUF, if_none_match, tag)
 
-    def _handle_v3(self, name: str, requested_hash: str, if_none_match: str) -> OpenAPIResponse:
+    def _handle_v3(self, name: str, requested_hash: str, if_none_match: str) -> NonResourceResponse:
         current = self._documents.compute_hash(name)
         if requested_hash and requested_hash != current:
-            return OpenAPIResponse(301, b"", JSON, {"Location": f"/openapi/v3/{name}?hash={current}"})
+            return NonResourceResponse(b"", JSON, 301, {"Location": f"/openapi/v3/{name}?hash={current}"})
         response = _respond_with_etag(self._documents.get_json(name), JSON, if_none_match, current)
         if not requested_hash:
             return response
-        return response._replace(headers={**response.headers, "Cache-Control": "public, immutable"}, immutable=True)
+        expires = format_http_date(RealClock().now() + _YEAR)  # Clients compare it with real time.
+        return replace(response, headers={**response.headers, "Cache-Control": "public, immutable", "Expires": expires})
 
 
-def _build_not_acceptable_response() -> OpenAPIResponse:
-    return OpenAPIResponse(406, b"", TEXT_CONTENT_TYPE, {"Vary": "Accept"})
+def _build_not_acceptable_response() -> NonResourceResponse:
+    return NonResourceResponse(b"", TEXT_CONTENT_TYPE, 406, {"Vary": "Accept"})
 
 
 def _negotiate(accept: str, offered: tuple[str, ...]) -> str | None:
@@ -90,10 +81,10 @@ def _negotiate(accept: str, offered: tuple[str, ...]) -> str | None:
     return None
 
 
-def _respond_with_etag(body: bytes, content_type: str, if_none_match: str, tag: str = "") -> OpenAPIResponse:
+def _respond_with_etag(body: bytes, content_type: str, if_none_match: str, tag: str = "") -> NonResourceResponse:
     """Return the document with its ETag, or a 304 if the client's copy is current."""
     quoted = f'"{tag or hashlib.sha512(body).hexdigest().upper()}"'
     headers = {"ETag": quoted, "Vary": "Accept"}
     if quoted in if_none_match or if_none_match.strip() == "*":
-        return OpenAPIResponse(304, b"", content_type, headers)
-    return OpenAPIResponse(200, body, content_type, headers)
+        return NonResourceResponse(b"", content_type, 304, headers)
+    return NonResourceResponse(body, content_type, 200, headers)

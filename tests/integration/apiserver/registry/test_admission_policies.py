@@ -27,7 +27,7 @@ def get_resource_type(cluster: Engine, plural: str, group: str = "") -> Resource
 
 
 async def test_admission_is_active_only_with_policy_and_binding(cluster: Engine) -> None:
-    admission = policies.StorePolicyDispatcher(cluster.store, cluster.registry.table, cluster.registry.authorizer)
+    admission = policies.PolicyDispatcher(cluster.store, cluster.registry.table, cluster.registry.authorizer)
     maps = get_resource_type(cluster, "configmaps")
     assert not admission.is_active
     await cluster.client.create(POLICY_BINDINGS, "", binding())

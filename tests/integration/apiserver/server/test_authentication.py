@@ -8,12 +8,12 @@ import pytest_asyncio
 
 from kube32_sim.apiserver.authentication.authenticator import (
     MalformedLineError,
-    TokenFileError,
     parse_records,
     read_tokens,
 )
 from kube32_sim.client import SECRETS, SERVICE_ACCOUNTS
 from kube32_sim.cluster.engine import Engine
+from kube32_sim.options import OptionError
 from tests.support.apiserver import bare_cluster
 from tests.support.certificates import WHOAMI
 from tests.support.wire import RawResponse, request_once
@@ -75,7 +75,7 @@ def test_token_file_accepts_bom_and_crlf(tmp_path: Path) -> None:
 )
 def test_invalid_token_file_error_names_file_and_line(tmp_path: Path, text: str | bytes, message: str) -> None:
     path = write_token_file(tmp_path, text)
-    with pytest.raises(TokenFileError) as caught:
+    with pytest.raises(OptionError) as caught:
         read_tokens(path)
     assert str(caught.value).startswith(f"--token-file {path}")
     assert message in str(caught.value)
@@ -130,7 +130,7 @@ def test_unquoted_groups_log_a_warning(tmp_path: Path, caplog: pytest.LogCapture
 
 def test_unreadable_token_file_is_an_error(tmp_path: Path) -> None:
     for path, reason in ((tmp_path / "none", "No such file"), (tmp_path, "Is a directory")):
-        with pytest.raises(TokenFileError, match=reason):
+        with pytest.raises(OptionError, match=reason):
             read_tokens(path)
 
 

@@ -105,12 +105,14 @@ async def test_stalled_request_body_holds_no_seat_and_times_out() -> None:
         async with connected(cluster.port) as one, connected(cluster.port) as two:
             await one.send(INCOMPLETE_REQUEST)
             await two.send(INCOMPLETE_REQUEST)
-            await eventually(lambda: len(handler_of(cluster).inflight.deadlines) == 2, "two bodies in flight")
+            await eventually(
+                lambda: len(handler_of(cluster).inflight.deadlines._in_flight) == 2, "two bodies in flight"
+            )
             assert (await wire("POST", MAPS, sized_config_map("a", 500))).status == 201
             for late in (one, two):
                 assert_error_status(await late.read_response(), 504, "Timeout", TIMEOUT_MESSAGE)
         inflight = handler_of(cluster).inflight
-        assert (inflight.writes.free_seats, len(inflight.deadlines)) == (1, 0)
+        assert (inflight.writes.free_seats, len(inflight.deadlines._in_flight)) == (1, 0)
 
 
 async def test_timeout_parameter_shortens_request_deadline() -> None:
@@ -143,8 +145,10 @@ async def test_client_that_stops_reading_list_is_disconnected() -> None:
         await create_config_maps(cluster, 12, 900_000)
         async with connected(cluster.port, receive_buffer=4096) as stalled:
             await stalled.send_request("GET", MAPS)
-            await eventually(lambda: len(handler_of(cluster).inflight.deadlines) == 1, "a list in flight")
-            await eventually(lambda: len(handler_of(cluster).inflight.deadlines) == 0, "the client is disconnected")
+            await eventually(lambda: len(handler_of(cluster).inflight.deadlines._in_flight) == 1, "a list in flight")
+            await eventually(
+                lambda: len(handler_of(cluster).inflight.deadlines._in_flight) == 0, "the client is disconnected"
+            )
             with pytest.raises((ConnectionError, asyncio.IncompleteReadError)):
                 await stalled.read_response()
         assert handler_of(cluster).inflight.reads.free_seats == 400
@@ -165,7 +169,7 @@ async def test_clock_advance_is_exempt_from_request_timeout() -> None:
             advance = {"spec": {"duration": "8760000h"}}
             await wire.send_request("POST", "/apis/sim.kube32.io/v1alpha1/clocks/cluster/advance", advance)
             await eventually(lambda: cluster.clock.now() > start + 60, "the advance is running")
-            assert len(handler_of(cluster).inflight.deadlines) == 0
+            assert len(handler_of(cluster).inflight.deadlines._in_flight) == 0
             async with connected(cluster.port) as other:
                 assert (await other("GET", "/api/v1/nodes")).status == 200
         await eventually(lambda: not connections_of(cluster), "all connections are closed")

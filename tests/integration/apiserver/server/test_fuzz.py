@@ -140,7 +140,11 @@ async def fuzz(seed: int, count: int, controllers: str, caplog: Any, profile: st
         await cluster.clock.advance(60.0)
         check_consistency(cluster.store)
         inflight = handler_of(cluster).inflight
-        assert (inflight.reads.free_seats, inflight.writes.free_seats, len(inflight.deadlines)) == (400, 200, 0)
+        assert (inflight.reads.free_seats, inflight.writes.free_seats, len(inflight.deadlines._in_flight)) == (
+            400,
+            200,
+            0,
+        )
         assert cluster.broadcaster.count_watchers() >= len(wires), "a watcher was cut off"
         assert not any(reader.done() for reader in readers)
         await cluster.stop()

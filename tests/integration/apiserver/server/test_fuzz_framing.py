@@ -143,7 +143,11 @@ async def fuzz(seeds: range, caplog: Any) -> None:
         await eventually(lambda: not connections_of(cluster), "no connection left")
         await eventually(lambda: len(asyncio.all_tasks()) <= tasks, "no task left")
         inflight = handler.inflight
-        assert (len(handler.streams), len(inflight.deadlines), cluster.broadcaster.count_watchers()) == (0, 0, 0)
+        assert (len(handler.streams), len(inflight.deadlines._in_flight), cluster.broadcaster.count_watchers()) == (
+            0,
+            0,
+            0,
+        )
         assert inflight.reads.free_seats == 400
         assert inflight.writes.free_seats == 200
         assert inflight.body_budget.free_bytes == 256 << 20

@@ -58,7 +58,7 @@ async def test_concurrent_uploads_share_body_budget(monkeypatch: pytest.MonkeyPa
     ):
         partial_request = encode_head(f"POST {MAPS} HTTP/1.1", {"Host": "localhost", "Content-Length": "3000"}) + b"{"
         await slow.send(partial_request)
-        await eventually(lambda: len(handler_of(cluster).inflight.deadlines) == 1, "an upload is in flight")
+        await eventually(lambda: len(handler_of(cluster).inflight.deadlines._in_flight) == 1, "an upload is in flight")
         await wire.send(partial_request)
         response = await wire.read_response()
         assert_error_status(response, 429, "TooManyRequests", "too many request bodies")

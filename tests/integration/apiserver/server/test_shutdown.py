@@ -44,7 +44,7 @@ async def test_signal_stops_a_process_with_open_connections(tmp_path: Path, numb
 async def test_incomplete_request_delays_shutdown_by_less_than_two_seconds(bare: Engine) -> None:
     async with connected(bare.port) as wire:
         await wire.send_request("POST", PATH, b"{", Content_Length="100")
-        await eventually(lambda: len(handler_of(bare).inflight.deadlines) == 1, "the request is in flight")
+        await eventually(lambda: len(handler_of(bare).inflight.deadlines._in_flight) == 1, "the request is in flight")
         async with asyncio.timeout(2):  # On the paced clock of `bare`.
             await bare.stop()
 

@@ -155,20 +155,11 @@ def test_custom_groups_sort_by_name_and_versions_by_priority(table: ResourceTabl
     assert groups["zebra.example"] == ["v2", "v1", "v1beta2", "v1beta1", "v1alpha1", "other"]
 
 
-@pytest.mark.parametrize(
-    ("method", "path", "code"),
-    [
-        ("GET", "/apis/nosuch.example", 404),
-        ("GET", "/apis/apps/v9", 404),
-        ("GET", "/api/v2", 404),
-        ("POST", "/api", 405),
-        ("DELETE", "/apis/apps/v1", 405),
-    ],
-)
-def test_unknown_path_or_method_is_rejected(table: ResourceTable, method: str, path: str, code: int) -> None:
+@pytest.mark.parametrize("path", ["/apis/nosuch.example", "/apis/apps/v9", "/api/v2"])
+def test_unknown_path_is_not_found(table: ResourceTable, path: str) -> None:
     with pytest.raises(ApiError) as caught:
-        DiscoveryHandler(table).handle(parse(method, path), DEFAULT_FORMAT)
-    assert caught.value.code == code
+        DiscoveryHandler(table).handle(parse("GET", path), DEFAULT_FORMAT)
+    assert caught.value.code == 404
 
 
 def test_each_document_has_distinct_etag(table: ResourceTable) -> None:

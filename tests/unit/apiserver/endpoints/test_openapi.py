@@ -6,15 +6,15 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.paths import parse, parse_query
 from kube32_sim.apis.builtin import build_builtin_table
-from kube32_sim.apiserver.endpoints.openapi import OpenAPIHandler, OpenAPIResponse
+from kube32_sim.apiserver.endpoints.openapi.handler import OpenAPIHandler
+from kube32_sim.apiserver.endpoints.responses import NonResourceResponse
 
 OPENAPI = OpenAPIHandler(build_builtin_table())
 
 
-def get(path: str, openapi: OpenAPIHandler = OPENAPI, accept: str = "", if_none_match: str = "") -> OpenAPIResponse:
+def get(path: str, openapi: OpenAPIHandler = OPENAPI, accept: str = "", if_none_match: str = "") -> NonResourceResponse:
     path, _, query = path.partition("?")
     return openapi.handle(parse("GET", path), parse_query(query), accept, if_none_match)
 
@@ -131,8 +131,6 @@ def test_unknown_document_returns_404(path: str) -> None:
 def test_v3_is_served_as_json_only() -> None:
     assert get("/openapi/v3/api/v1", accept="application/com.github.proto-openapi.spec.v3@v1.0+protobuf").status == 406
     assert get("/openapi/v3", accept="application/com.github.proto-openapi.spec.v3@v1.0+protobuf").status == 200
-    with pytest.raises(ApiError):
-        OPENAPI.handle(parse("POST", "/openapi/v2"), {})
 
 
 V2_PROTOBUF = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf"
@@ -162,8 +160,8 @@ def test_v2_content_type_is_negotiated(accept: str, content_type: str | None) ->
 
 
 def test_hashed_url_is_immutable_and_v2_encodings_share_etag() -> None:
-    assert get(index()["apis/apps/v1"]).immutable
-    assert not get("/openapi/v3/apis/apps/v1").immutable
+    assert "Expires" in get(index()["apis/apps/v1"]).headers
+    assert "Expires" not in get("/openapi/v3/apis/apps/v1").headers
     assert get("/openapi/v3/apis/apps/v1", if_none_match="*").status == 304
     etags = {get("/openapi/v2", accept=accept).headers["ETag"] for accept in ("", V2_PROTOBUF)}
     assert len(etags) == 1

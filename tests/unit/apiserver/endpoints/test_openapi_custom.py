@@ -10,8 +10,8 @@ import pytest
 from kube32_sim.apimachinery.paths import parse, parse_query
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType, Subresource
 from kube32_sim.apis.builtin import build_builtin_table
-from kube32_sim.apiserver.endpoints.openapi import OpenAPIHandler
 from kube32_sim.apiserver.endpoints.openapi.custom import build_crd_definitions, get_published_versions
+from kube32_sim.apiserver.endpoints.openapi.handler import OpenAPIHandler
 from kube32_sim.apiserver.endpoints.openapi.schemas import OpenAPIVersion
 
 META = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"

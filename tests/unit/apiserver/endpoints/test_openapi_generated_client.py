@@ -15,7 +15,7 @@ import pytest
 
 from kube32_sim.apimachinery.paths import parse
 from kube32_sim.apis.builtin import build_builtin_table
-from kube32_sim.apiserver.endpoints.openapi import OpenAPIHandler
+from kube32_sim.apiserver.endpoints.openapi.handler import OpenAPIHandler
 from tools.generate_openapi_definitions import SWAGGER
 
 ALPHA = {"ignoreStoreReadErrorWithClusterBreakingPotential", "shardSelector"}  # feature-gated, so not published

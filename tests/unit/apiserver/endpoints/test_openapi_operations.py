@@ -8,8 +8,8 @@ import pytest
 from kube32_sim.apimachinery.paths import parse, resolve
 from kube32_sim.apimachinery.schema import get_all_definitions, get_json_type
 from kube32_sim.apis.builtin import build_builtin_table
-from kube32_sim.apiserver.endpoints.openapi import OpenAPIHandler
 from kube32_sim.apiserver.endpoints.openapi import schemas as enums
+from kube32_sim.apiserver.endpoints.openapi.handler import OpenAPIHandler
 
 TABLE = build_builtin_table()
 OPENAPI = OpenAPIHandler(TABLE)
