@@ -1,8 +1,8 @@
 """Define what the handlers and the `sim.kube32.io` resources may ask of the running cluster."""
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable, Coroutine
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 from kube32_sim.features.clock.resource import AdvanceFunc
 from kube32_sim.features.hints.cluster_address import ClusterAddress
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 class ExclusiveRunner(Protocol):
     """A callable that runs `work`, pausing the leader's controllers if leader election is enabled."""
 
-    async def __call__[T](self, work: Callable[[], Awaitable[T]]) -> T: ...
+    async def __call__[T](self, work: Callable[[], Coroutine[Any, Any, T]]) -> T: ...
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

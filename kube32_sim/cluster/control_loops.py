@@ -1,9 +1,9 @@
 """Run a cluster's controllers and simulated kubelets: for good, or for each term in which this replica leads."""
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable, Coroutine
 from contextlib import AsyncExitStack
 from functools import partial
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from kube32_controllers.common.node_monitor import NodeMonitorBase
 
@@ -121,7 +121,7 @@ class ControlLoops:
         self.latest = Term(manager, kubelets, simulation.external_kubelets)
         return self.latest
 
-    async def run_exclusive[T](self, work: Callable[[], Awaitable[T]]) -> T:
+    async def run_exclusive[T](self, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
         """Run `work` and return its result, pausing the leader's controllers if leader election is enabled."""
         return await (work() if self.candidate is None else self.candidate.run_exclusive(work))
 

@@ -6,7 +6,7 @@ import logging
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.errors import ApiError, ignore_api_error
 from kube32_sim.apimachinery.leniency import LAST_APPLIED
 from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_name, get_nested
 from kube32_sim.apimachinery.patch.three_way import build_patch
@@ -167,11 +167,8 @@ def _build_edit_patch(current: JsonObject, entry: JsonObject) -> JsonObject:
 
 
 async def _create(client: Client, node: JsonObject) -> None:
-    try:
+    with ignore_api_error("AlreadyExists"):  # Replicas that start together all create the Nodes.
         await client.create(NODES, "", node)
-    except ApiError as error:
-        if error.reason != "AlreadyExists":  # Replicas that start together all create the Nodes.
-            raise
 
 
 def _compute_digest(node: JsonObject) -> str:

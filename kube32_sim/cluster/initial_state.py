@@ -19,7 +19,7 @@ from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apiserver.authentication.credentials import Credentials
 from kube32_sim.apiserver.server.exposure import warn_if_world_readable
 from kube32_sim.cluster.credentials import is_credential, load_credentials, reissue_stored_tokens
-from kube32_sim.cluster.store_factory import apply_stored_options, ensure_options, open_store
+from kube32_sim.cluster.store_factory import apply_stored_options, ensure_options, has_objects, open_store
 from kube32_sim.features.why.journal import Journal
 from kube32_sim.options import ServeOptions
 from kube32_sim.storage.clone import ClonedStore
@@ -160,10 +160,5 @@ def _build_id_generator(options: ServeOptions, store: Store) -> IdGenerator:
     # The revision keeps a restarted cluster from generating the same names and UIDs again. The part of it that
     # depends on the date is left out, so that a seed gives the same ones in every run.
     assert isinstance(store, MemoryStore)
-    revision = get_last_revision(store)
-    return IdGenerator(seed, revision and store.foreign_revisions.subtract_from(revision))
-
-
-def get_last_revision(store: Store) -> int:
-    """Return the store's current revision, or 0 if the store contains no objects."""
-    return store.revision if any(map(store.count, store.list_group_resources())) else 0
+    revision = store.foreign_revisions.subtract_from(store.revision) if has_objects(store) else 0
+    return IdGenerator(seed, revision)

@@ -31,12 +31,10 @@ async def check_kubeconfig_is_free(path: Path, *, stopped: Access | None = None)
 async def _is_running_simulator(access: Access) -> bool:
     from kube32_sim.client.http import HttpClient  # Only a start that finds an old kubeconfig needs a client.
 
-    token = IS_PROBING_OLD_SERVER.set(True)
     try:
-        async with HttpClient(access, timeout=PROBE_TIMEOUT) as client:
-            version = await client.request("GET", "/version")
+        with IS_PROBING_OLD_SERVER.set(True):
+            async with HttpClient(access, timeout=PROBE_TIMEOUT) as client:
+                version = await client.request("GET", "/version")
     except ApiError, UnreachableError, KubeconfigError:  # The last means that the file's certificate is unusable.
         return False
-    finally:
-        IS_PROBING_OLD_SERVER.reset(token)
     return str(version.get("gitVersion")).endswith(SIM_VERSION_SUFFIX)

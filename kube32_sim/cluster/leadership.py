@@ -6,7 +6,8 @@ replicas serve the API.
 
 import logging
 import socket
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable, Coroutine
+from typing import Any
 
 from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.util.ids import IdGenerator
@@ -74,7 +75,7 @@ class LeaderCandidate:
         await self.elector.stop()
         self._unsubscribe()
 
-    async def run_exclusive[T](self, work: Callable[[], Awaitable[T]]) -> T:
+    async def run_exclusive[T](self, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
         """Run `work` while holding the leader election Lease, and return its result.
 
         No replica runs controllers or in-process kubelets in the meantime.

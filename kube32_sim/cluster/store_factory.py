@@ -101,13 +101,13 @@ def _apply_stored_profile(options: ServeOptions, record: bytes) -> ServeOptions:
     )
 
 
-def _has_objects(store: Store) -> bool:
+def has_objects(store: Store) -> bool:
     return any(map(store.count, store.list_group_resources()))
 
 
 def apply_stored_options(options: ServeOptions, store: Store, private: Mapping[str, bytes]) -> ServeOptions:
     """Complete the options with the profile, scheduler, firmware and nodes of a used store, or raise StoreError."""
-    if not _has_objects(store):
+    if not has_objects(store):
         return options
     restored = _apply_stored_profile(options, private.get(_PROFILE_KEY, b""))
     _, record = find_latest_record(private, _SCHEDULER_PREFIX)
@@ -122,7 +122,7 @@ async def record_scheduler(store: Store, choice: ProfileChoice) -> None:
     """Record the scheduler for the next start, and log a warning if the store has had another one."""
     _, record = find_latest_record(await store.read_private(), _SCHEDULER_PREFIX)
     previous = record.get("name", choice.system)  # A store without a record uses its system's own scheduler.
-    if previous != choice.scheduler and _has_objects(store):
+    if previous != choice.scheduler and has_objects(store):
         message = "the store's scheduler changes from %s to %s; to change it back, use --scheduler-profile %s"
         log.warning(message, previous, choice.scheduler, previous)
     await add_record(store, _SCHEDULER_PREFIX, {"name": choice.scheduler} if choice.overrides_scheduler else {})
@@ -134,7 +134,7 @@ async def ensure_options(store: Store, options: ServeOptions) -> ServeOptions:
     Raises StoreError if the options conflict with the store, or if its nodes cannot be simulated.
     """
     # Look for objects first. A replica that is creating the cluster writes the private values before any object.
-    if _has_objects(store):
+    if has_objects(store):
         options = apply_stored_options(options, store, await store.read_private())
     record = await store.get_or_create_private(_PROFILE_KEY, lambda: _encode_profile(options))
     return _apply_stored_profile(options, record)

@@ -56,7 +56,6 @@ from kube32_sim.testing.suite import SuiteCluster
 if TYPE_CHECKING:
     from kube32_sim.cluster.python_api import Kube32
 
-NAME = FIXTURE
 _IS_WATCHED = pytest.StashKey[bool]()  # for requests to the session's cluster
 
 
@@ -103,7 +102,7 @@ def _ensure_shared_clock(config: pytest.Config) -> None:
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     for name, option in SETTINGS.items():
-        parser.addini(f"{NAME}_{name}", f"kube32-sim: {option.help}", default="")
+        parser.addini(f"{FIXTURE}_{name}", f"kube32-sim: {option.help}", default="")
     add_options(parser)
 
 
@@ -134,10 +133,12 @@ def pytest_restore_preloaded_libraries() -> None:
 
 def pytest_runtest_setup(item: pytest.Item) -> None:
     names = getattr(item, "fixturenames", ())
-    marked = any(marker.name == NAME for marker in item.own_markers)
-    if marked and f"{NAME}_session" in names and not {NAME, f"{NAME}_factory"} & set(names):
-        reason = f"@pytest.mark.{NAME} does not apply to {NAME}_session; configure that fixture with pytest settings"
-        pytest.fail(f"{reason}, such as {NAME}_nodes", pytrace=False)
+    marked = any(marker.name == FIXTURE for marker in item.own_markers)
+    if marked and f"{FIXTURE}_session" in names and not {FIXTURE, f"{FIXTURE}_factory"} & set(names):
+        reason = (
+            f"@pytest.mark.{FIXTURE} does not apply to {FIXTURE}_session; configure that fixture with pytest settings"
+        )
+        pytest.fail(f"{reason}, such as {FIXTURE}_nodes", pytrace=False)
 
 
 @pytest.hookimpl(hookwrapper=True)
@@ -150,13 +151,13 @@ def _read_marker_options(request: pytest.FixtureRequest) -> list[Mapping[str, An
     """Return the options of a test's markers, beginning with the closest."""
     request.node.stash[HAS_USED_MARKERS] = True
     markers: list[pytest.Mark] = []
-    for node, marker in request.node.iter_markers_with_node(NAME):
+    for node, marker in request.node.iter_markers_with_node(FIXTURE):
         # Most versions of pytest list a base class's markers first, so put all of the class's in order here. A marker
         # that is then listed twice changes nothing, and one that a hook has added keeps its place.
         declared = _list_class_markers(node.obj) if isinstance(node, pytest.Class) else []
         markers += declared if marker in declared else [marker]
     if any(marker.args for marker in markers):
-        pytest.fail(f"@pytest.mark.{NAME} takes only keyword arguments, such as {NAME}(nodes=3)", pytrace=False)
+        pytest.fail(f"@pytest.mark.{FIXTURE} takes only keyword arguments, such as {FIXTURE}(nodes=3)", pytrace=False)
     return [marker.kwargs for marker in markers]
 
 
@@ -174,7 +175,7 @@ def _list_class_markers(test_class: type) -> list[pytest.Mark]:
 def _select_markers(pytestmark: Any) -> list[pytest.Mark]:
     """Return our markers in a `pytestmark` attribute, which holds a mark, a decorator or a list of them."""
     entries = pytestmark if isinstance(pytestmark, list) else [pytestmark]
-    return [each.mark if isinstance(each, pytest.MarkDecorator) else each for each in entries if each.name == NAME]
+    return [each.mark if isinstance(each, pytest.MarkDecorator) else each for each in entries if each.name == FIXTURE]
 
 
 def _refuse_under_pyfakefs() -> None:
@@ -197,9 +198,9 @@ def _start_cluster(
     template: object = None,
 ) -> FixtureCluster:
     _refuse_under_pyfakefs()  # This comes first, because pytest would keep a fake base directory for later tests.
-    kubeconfig = tmp_path_factory.mktemp(NAME) / "kubeconfig"
+    kubeconfig = tmp_path_factory.mktemp(FIXTURE) / "kubeconfig"
     try:
-        return start_cluster(request.config, request.fixturename or NAME, markers, kubeconfig, template=template)
+        return start_cluster(request.config, request.fixturename or FIXTURE, markers, kubeconfig, template=template)
     except pytest.UsageError as error:
         reason = str(error)
     # Fail outside the `except` block. Inside it, the exceptions would be chained, and pytest would print the message

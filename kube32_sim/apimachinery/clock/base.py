@@ -183,7 +183,7 @@ class Clock(ABC):
     def new_signal(self) -> Signal:
         return Signal(self.task_counter)
 
-    def spawn(self, work: Coroutine[Any, Any, None], name: str, *, awaited: bool = False) -> asyncio.Task[None]:
+    def spawn[T](self, work: Coroutine[Any, Any, T], name: str, *, awaited: bool = False) -> asyncio.Task[T]:
         """Start a task that the clock tracks for idleness. Use this for every task that waits on the clock.
 
         An exception in the task is reported as a crash, unless `awaited` says that the caller handles it.

@@ -25,7 +25,6 @@ from kube32_sim.fault_kinds import (
 from kube32_sim.features.faults.inject import FaultError, inject_node_fault, inject_pod_fault, select_nodes
 from kube32_sim.options import CommandError, OptionError
 
-NAME = FAULT_SCENARIO_NAME
 NONE = "none"
 NO_FAULTS_MESSAGE = "no API faults are set\n"
 _OUTAGES = (*SILENCING_FAULT_KINDS, "brownout", "shutdown")
@@ -132,7 +131,7 @@ def _load_scenario(file: str) -> JsonObject:
 
     try:
         obj = decode_scenario(read_text(file, may_time_out=True))
-        metadata = {"name": NAME} | (obj.get("metadata") or {})
+        metadata = {"name": FAULT_SCENARIO_NAME} | (obj.get("metadata") or {})
         field_errors = parse_spec(obj.get("spec") or {}, name=metadata["name"])[1]
         if field_errors:
             raise invalid(GROUP, "FaultScenario", metadata["name"], field_errors)
@@ -163,7 +162,7 @@ _EMPTY_LIST: JsonObject = {"apiVersion": API_VERSION, "kind": "FaultScenarioList
 def _build_clear_call(parsed: argparse.Namespace) -> ClientCall:
     async def call(client: Client) -> str:
         try:
-            await client.delete(FAULT_SCENARIOS, "", NAME)
+            await client.delete(FAULT_SCENARIOS, "", FAULT_SCENARIO_NAME)
         except ApiError as error:
             if error.reason != "NotFound" or not error.details:
                 raise

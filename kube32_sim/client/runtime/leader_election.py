@@ -199,7 +199,7 @@ class LeaderElector:
         finally:
             cancel()
 
-    async def run_with_lease[T](self, work: Callable[[], Awaitable[T]]) -> T:
+    async def run_with_lease[T](self, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
         """Acquire the Lease temporarily, run `work`, release the Lease and return the result of `work`.
 
         The store rejects the previous leader's writes while `work` runs.
@@ -207,15 +207,11 @@ class LeaderElector:
         Raises:
             StoreUnavailableError: The Lease could not be acquired, or was lost before `work` finished.
         """
-        results: list[T] = []
+        return await self._clock.spawn(
+            self._acquire_and_run(work), f"borrowing the lease {self._config.name}", awaited=True
+        )
 
-        async def run() -> None:
-            results.append(await work())
-
-        await self._clock.spawn(self._acquire_and_run(run), f"borrowing the lease {self._config.name}", awaited=True)
-        return results[0]
-
-    async def _acquire_and_run(self, operation: Callable[[], Coroutine[Any, Any, None]]) -> None:
+    async def _acquire_and_run[T](self, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
         for _ in range(_MAX_BORROW_ATTEMPTS):
             if await self._try_acquire_or_renew(self._config.renew_deadline):
                 break
@@ -225,7 +221,7 @@ class LeaderElector:
             )
         self.is_leader = True
         with fence_writes(self._term):
-            task = self._clock.spawn(operation(), f"work under the borrowed lease {self._config.name}", awaited=True)
+            task = self._clock.spawn(work(), f"work under the borrowed lease {self._config.name}", awaited=True)
         task.add_done_callback(lambda _: self._signal.set())
         try:
             await self._renew_until_lost(task)
@@ -235,7 +231,7 @@ class LeaderElector:
             await self._release()
         if task.cancelled():
             raise StoreUnavailableError(f"the lease {self._config.name} was lost before the operation finished")
-        task.result()
+        return task.result()
 
     async def _lead(self) -> None:
         """Run the leader's callbacks for as long as this replica holds the Lease."""
@@ -273,7 +269,7 @@ class LeaderElector:
         except Exception as error:
             self._clock.crashes.report(f"stopping the leader callbacks for the lease {self._config.name}", error)
 
-    async def _renew_until_lost(self, term: asyncio.Task[None]) -> None:
+    async def _renew_until_lost(self, term: asyncio.Task[Any]) -> None:
         """Renew the Lease until the renew deadline passes, the Lease is lost, or `term` finishes."""
         config = self._config
         renewed = self._clock.monotonic()

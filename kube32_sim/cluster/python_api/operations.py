@@ -12,7 +12,6 @@ from typing import Any, Literal, Unpack
 import orjson
 
 from kube32_sim.apimachinery.equality import is_json_equal
-from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import get_name, get_nested
 from kube32_sim.apimachinery.mock_defenses.unmocked import timedelta
 from kube32_sim.apimachinery.options import LogOptions
@@ -35,7 +34,7 @@ from kube32_sim.apiserver.endpoints.patch import Patcher
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.apiserver.registry import logs
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
-from kube32_sim.client import PATCHES, PODS
+from kube32_sim.client import PATCHES, PODS, find_object
 from kube32_sim.client.manifests import Manifests, load_objects
 from kube32_sim.client.models import Model, check_finite_numbers, convert_models, is_model
 from kube32_sim.client.references import (
@@ -860,12 +859,10 @@ class ClusterOperations:
             AssertionError: The object is missing or differs. The message lists the differences and recent events.
         """
         target = self._parse_reference(reference, namespace)
-        try:
-            obj = await self.get(reference, namespace=namespace)
-        except ApiError as error:
-            if error.code != 404:
-                raise
-            raise UsageAssertionError(f"{target.display_name} does not exist; expected {expected!r}") from None
+        await self._wait_until_idle()
+        obj = await find_object(self._client, target.resource, target.namespace, target.name)
+        if obj is None:
+            raise UsageAssertionError(f"{target.display_name} does not exist; expected {expected!r}")
         differences = [*find_differences(expected, obj)]
         if differences:
             lines = [

@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, cast
 from kube32_sim.apimachinery.clock.real import IDLE_POLL_SECONDS, RealClock
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.apimachinery.clock.virtual import VirtualClock
-from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import get_conditions, get_event_time, get_labels, get_name, get_namespaced_name
 from kube32_sim.apimachinery.mock_defenses.unmocked import timedelta
 from kube32_sim.apimachinery.output.terminal import escape_unprintable, format_closest_names, format_noun_and_names
@@ -21,7 +20,7 @@ from kube32_sim.apimachinery.util.usage_errors import UsageTimeoutError, UsageVa
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE
 from kube32_sim.apis.core.pod.state import is_ready, is_terminating
 from kube32_sim.apiserver.registry.registry import Registry
-from kube32_sim.client import CLOCKS, EVENTS, JOBS, LEASES, NODES, PODS
+from kube32_sim.client import CLOCKS, EVENTS, JOBS, LEASES, NODES, PODS, find_object
 from kube32_sim.client.references import Reference
 from kube32_sim.cluster.engine import Engine
 from kube32_sim.cluster.python_api.conditions import (
@@ -310,13 +309,8 @@ class ConditionWaiter:
         return [] if obj is None else [obj]
 
     async def _get(self, namespace: str, name: str, *, labels: str) -> JsonObject | None:
-        try:
-            obj = await self._client.get(self._target.resource, namespace, name)
-        except ApiError as error:
-            if error.code != 404:
-                raise
-            return None
-        return obj if parse_label_selector(labels).matches(get_labels(obj)) else None
+        obj = await find_object(self._client, self._target.resource, namespace, name)
+        return obj if obj is not None and parse_label_selector(labels).matches(get_labels(obj)) else None
 
     def _is_met(self, objects: list[JsonObject]) -> bool:
         if not objects:

@@ -34,12 +34,9 @@ def remove_from_pool(tracked: TrackedThread) -> None:
 
 def cancel_jobs(jobs: Iterable[Future[Any]]) -> None:
     """Cancel jobs that have not started. Their callbacks run in the calling thread, and cannot submit new ones."""
-    token = _is_cancelling.set(True)
-    try:
+    with _is_cancelling.set(True):
         for job in jobs:
             job.cancel()
-    finally:
-        _is_cancelling.reset(token)
 
 
 def track_jobs(table: ThreadTable) -> None:

@@ -7,9 +7,10 @@ arrives, and only if all parts are valid. An abandoned import times out or is ev
 import asyncio
 import zlib
 from collections import Counter
-from collections.abc import Awaitable, Callable, Collection
+from collections.abc import Awaitable, Callable, Collection, Coroutine
 from dataclasses import dataclass, field
 from math import ceil
+from typing import Any
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.clock.real import RealClock
@@ -44,7 +45,7 @@ from kube32_sim.storage.gc_pause import pause_gc
 
 KIND = "Snapshot"
 PLURAL = "snapshots"
-ExclusiveRunner = Callable[[Callable[[], Awaitable[ImportResult]]], Awaitable[ImportResult]]
+ExclusiveRunner = Callable[[Callable[[], Coroutine[Any, Any, ImportResult]]], Awaitable[ImportResult]]
 MAX_SESSIONS = 4  # concurrent imports; a further one evicts the oldest
 SESSION_TIMEOUT = 600.0  # real seconds without a new part after which an import is discarded
 
