@@ -571,3 +571,18 @@ def test_answer_allows_for_a_pod_that_is_placed_before_more_urgent_ones(check, v
         build_workload("Pod", "last", "4800Mi"),
     ]
     assert check(Scenario(KUBERNETES, nodes, existing, manifests)) == verdict
+
+
+def test_explanation_omits_a_priority_at_which_two_replicas_would_preempt_a_daemon_forever():
+    """Both replicas are nominated to n0, where the DaemonSet's controller keeps binding a new pod."""
+    nodes = [MACHINE, build_node("n1", "linux")]
+    existing = [build_workload("Pod", "old", "12800Mi", nodeSelector={HOSTNAME: "n0"})]
+    manifests = [
+        build_workload("DaemonSet", "agent", "4000Mi", nodeSelector={HOSTNAME: "n0"}),
+        build_workload("Pod", "other", "9600Mi"),
+        build_workload("Deployment", "web", "7200Mi", 4),
+    ]
+    scenario = Scenario({**KUBERNETES, "scheduler_profile": "kestrel"}, nodes, existing, manifests)
+    remedies = list_remedies(ask_about(scenario, "--explain", "web-0"))
+    assert "board" in remedies
+    assert "priority" not in remedies

@@ -15,7 +15,11 @@ from kube32_sim.features.preview.accounting.pod_fates import Fate, classify_pods
 from kube32_sim.features.preview.cluster_copy.change_log import find_workload
 from kube32_sim.features.preview.cluster_copy.pod_roles import describe_startup_problem, is_tied_to_node
 from kube32_sim.features.preview.cluster_copy.running import MAX_FAILED_PODS, ClusterCopy
-from kube32_sim.features.preview.cluster_copy.waiting_pods import list_contested_boards, list_waiting_pods
+from kube32_sim.features.preview.cluster_copy.waiting_pods import (
+    list_contested_boards,
+    list_pending_pods,
+    list_waiting_pods,
+)
 from kube32_sim.features.preview.questions.apply.placements import PlacementReporter, count_desired_pods
 from kube32_sim.features.preview.questions.explain.actions import (
     InapplicableChangeError,
@@ -84,6 +88,7 @@ class SuggestionTrials:
         self._failing = Counter(item.pod.workload for item in prediction.placements if not item.would_run)
         self._problems = _list_other_problems(prediction).union(prediction.implied_failures)
         self._outages = set(explained.experiment.outages)
+        self._endless_preemptors = _count_endless_preemptors(explained)
         self._contested_boards = list_contested_boards(cluster)
         self._baselines = {DEFAULT_TIMING: self._count_other_workloads(explained)}
         self._results: dict[tuple[tuple[str, ...], Timing], TrialResult | None] = {}
@@ -209,11 +214,14 @@ class SuggestionTrials:
     ) -> bool:
         """Return whether the current experiment has cost other workloads a pod, or a backend such as DNS its last.
 
-        `allowed` counts the new pods that do not run without the changes either.
+        Starting an endless preemption is harm too. `allowed` counts the new pods that do not run without the changes
+        either.
         """
         cluster = self.cluster
         log = cluster.experiment.log
         if any(backend.name in cluster.experiment.outages - self._outages for backend in cluster.backends):
+            return True
+        if _count_endless_preemptors(cluster) > self._endless_preemptors:
             return True
         lost = {victim.pod for victim in PlacementReporter(cluster, {}).list_victims() if not victim.node}
         for pod in (log.deleted[uid] for uid in log.preemptors if uid in log.deleted):
@@ -274,6 +282,10 @@ class SuggestionTrials:
 
 def _runs(pod: JsonObject) -> bool:
     return bool(pod["spec"].get("nodeName")) and not describe_startup_problem(pod)
+
+
+def _count_endless_preemptors(cluster: ClusterCopy) -> int:
+    return sum(cluster.has_given_up_preempting(pod.get_object()) for pod in list_pending_pods(cluster))
 
 
 def _list_other_problems(prediction: Prediction) -> set[str]:
