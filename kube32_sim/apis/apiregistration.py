@@ -8,7 +8,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apimachinery.validation.names import validate_path_segment
 from kube32_sim.apis.base_strategies import ConditionalUpdateStrategy
-from kube32_sim.apis.validation import validate_format
+from kube32_sim.apis.validation import validate_format, validate_optional_subdomain
 
 
 def validate_api_service(obj: JsonObject) -> list[FieldError]:
@@ -23,8 +23,7 @@ def validate_api_service(obj: JsonObject) -> list[FieldError]:
             errors.append(invalid_value(f"metadata.{field}", name, reason))
     if not group and version != "v1":
         errors.append(required("spec.group", "only v1 may have an empty group and it better be legacy kube"))
-    if group:
-        errors += validate_format(group, names.validate_dns1123_subdomain, "spec.group")
+    errors += validate_optional_subdomain(group, "spec.group")
     errors += validate_format(version, names.validate_dns1035_label, "spec.version")
     for field, maximum in (("groupPriorityMinimum", 20000), ("versionPriority", 1000)):
         value = spec.get(field, 0)

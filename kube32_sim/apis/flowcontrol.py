@@ -13,7 +13,14 @@ from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apis.base_strategies import ALL_METADATA, SpecStrategy
-from kube32_sim.apis.validation import record_unique, validate_each, validate_format, validate_lone_wildcard
+from kube32_sim.apis.validation import (
+    record_unique,
+    validate_each,
+    validate_format,
+    validate_lone_wildcard,
+    validate_non_negative,
+    validate_required,
+)
 
 # Validation follows upstream's `pkg/apis/flowcontrol/validation`.
 
@@ -46,10 +53,7 @@ def validate_flow_schema(obj: JsonObject) -> list[FieldError]:
         errors.append(not_supported(f"{path}.distinguisherMethod.type", formatted, _DISTINGUISHER_METHODS))
     name = (spec.get("priorityLevelConfiguration") or {}).get("name", "")
     subpath = f"{path}.priorityLevelConfiguration.name"
-    if name:
-        errors += validate_format(name, names.validate_dns1123_subdomain, subpath)
-    else:
-        errors.append(required(subpath, "must reference a priority level"))
+    errors += validate_required(name, names.validate_dns1123_subdomain, subpath, "must reference a priority level")
     errors += validate_each(spec.get("rules"), _validate_rule, f"{path}.rules")
     return errors + validate_flow_control_status(obj)
 
@@ -94,9 +98,9 @@ def _validate_service_account(identity: JsonObject, path: str) -> list[FieldErro
     errors = _validate_subject_name(identity, path)
     if name not in ("", "*"):
         errors += validate_format(name, names.validate_dns1123_subdomain, f"{path}.name")
-    if not namespace:
-        return [*errors, required(f"{path}.namespace", "must specify namespace for service account")]
-    return errors + validate_format(namespace, names.validate_dns1123_label, f"{path}.namespace")
+    return errors + validate_required(
+        namespace, names.validate_dns1123_label, f"{path}.namespace", "must specify namespace for service account"
+    )
 
 
 def _validate_verbs(rule: JsonObject, path: str) -> list[FieldError]:
@@ -200,10 +204,7 @@ def validate_priority_level(obj: JsonObject) -> list[FieldError]:
 
 
 def _validate_shares(config: JsonObject, path: str) -> list[FieldError]:
-    shares = config.get("nominalConcurrencyShares") or 0
-    if shares >= 0:
-        return []
-    return [invalid_value(f"{path}.nominalConcurrencyShares", shares, "must be a non-negative integer")]
+    return validate_non_negative(config, path, "nominalConcurrencyShares", detail="must be a non-negative integer")
 
 
 def _validate_lendable_percent(config: JsonObject, path: str) -> list[FieldError]:
@@ -217,11 +218,8 @@ def _validate_limited_config(limited: JsonObject, path: str) -> list[FieldError]
     errors = _validate_shares(limited, path)
     errors += _validate_limit_response(limited.get("limitResponse") or {}, f"{path}.limitResponse")
     errors += _validate_lendable_percent(limited, path)
-    borrowed = limited.get("borrowingLimitPercent")
-    if borrowed is not None and borrowed < 0:
-        reason = "if specified, must be a non-negative integer"
-        errors.append(invalid_value(f"{path}.borrowingLimitPercent", borrowed, reason))
-    return errors
+    reason = "if specified, must be a non-negative integer"
+    return errors + validate_non_negative(limited, path, "borrowingLimitPercent", detail=reason)
 
 
 def _validate_limit_response(response: JsonObject, path: str) -> list[FieldError]:

@@ -33,6 +33,7 @@ from kube32_sim.apis.validation import (
     validate_format,
     validate_immutable,
     validate_label_selector,
+    validate_optional,
     validate_optional_enum,
     validate_optional_subdomain,
     validate_pointer_enum,
@@ -71,9 +72,7 @@ def validate_ingress(ingress: JsonObject, *, is_create: bool, skip_secret_names:
         if not skip_secret_names:
             errors += validate_optional_subdomain(tls.get("secretName", ""), f"{path}.tls[{index}].secretName")
     class_name = spec.get("ingressClassName")
-    if class_name is not None:
-        subpath = f"{path}.ingressClassName"
-        errors += validate_format(class_name, names.validate_dns1123_subdomain, subpath)
+    errors += validate_optional(class_name, names.validate_dns1123_subdomain, f"{path}.ingressClassName")
     old_class = (ingress["metadata"].get("annotations") or {}).get(INGRESS_CLASS_ANNOTATION)
     if is_create and class_name is not None and old_class not in (None, class_name):
         reason = "must match `ingressClassName` when both are specified"
@@ -173,7 +172,7 @@ def _validate_backend(backend: JsonObject, path: str) -> list[FieldError]:
 def _validate_reference(reference: JsonObject, path: str) -> list[FieldError]:
     """Validate a TypedLocalObjectReference."""
     group = reference.get("apiGroup")
-    errors = [] if group is None else validate_format(group, names.validate_dns1123_subdomain, f"{path}.apiGroup")
+    errors = validate_optional(group, names.validate_dns1123_subdomain, f"{path}.apiGroup")
     return errors + _validate_path_segment_fields(reference, path, "kind", "name")
 
 
@@ -246,8 +245,7 @@ def validate_network_policy(spec: JsonObject, old_cidrs: frozenset[str] = frozen
         reason = "may not specify more than two policyTypes"
         return [*errors, invalid_value("spec.policyTypes", types, reason)]
     for index, kind in enumerate(types):
-        if kind not in _POLICY_TYPES:
-            errors.append(not_supported(f"spec.policyTypes[{index}]", kind, _POLICY_TYPES))
+        errors += validate_optional_enum(kind, _POLICY_TYPES, f"spec.policyTypes[{index}]")
     return errors
 
 
@@ -259,15 +257,11 @@ def _validate_policy_port(port: JsonObject, path: str) -> list[FieldError]:
         errors += validate_format(number, names.validate_port_number, f"{path}.port")
         if end is not None and end < number:
             errors.append(invalid_value(f"{path}.endPort", number, "must be greater than or equal to `port`"))
-        if end is not None:
-            errors += validate_format(end, names.validate_port_number, f"{path}.endPort")
-        return errors
+        return errors + validate_optional(end, names.validate_port_number, f"{path}.endPort")
     if end is not None:
         problem = "not specified" if number is None else "non-numeric"
         errors.append(invalid_value(f"{path}.endPort", end, f"may not be specified when `port` is {problem}"))
-    if number is not None:
-        errors += validate_format(number, names.validate_port_name, f"{path}.port")
-    return errors
+    return errors + validate_optional(number, names.validate_port_name, f"{path}.port")
 
 
 _PEERS = ("podSelector", "namespaceSelector", "ipBlock")
@@ -335,9 +329,7 @@ def validate_ip_address(obj: JsonObject) -> list[FieldError]:
         return [required(path)]
     group = reference.get("group", "")
     namespace = reference.get("namespace", "")
-    errors: list[FieldError] = []
-    if group:
-        errors += validate_format(group, names.validate_dns1123_subdomain, f"{path}.group")
+    errors = validate_optional_subdomain(group, f"{path}.group")
     errors += _validate_path_segment_fields(reference, path, "resource", "name")
     return errors + validate_format(namespace, names.validate_path_segment, f"{path}.namespace")
 

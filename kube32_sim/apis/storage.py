@@ -3,12 +3,10 @@
 from collections.abc import Sequence
 
 from kube32_sim.apimachinery.errors import (
-    NON_NEGATIVE_MSG,
     FieldError,
     duplicate,
     forbidden_field,
     invalid_value,
-    not_supported,
     required,
     too_long,
 )
@@ -28,9 +26,12 @@ from kube32_sim.apis.validation import (
     validate_format,
     validate_immutable,
     validate_label_selector,
+    validate_non_negative,
+    validate_optional,
     validate_optional_enum,
     validate_pointer_enum,
     validate_required,
+    validate_token_expiration,
 )
 
 _BINDING_MODES = ("Immediate", "WaitForFirstConsumer")
@@ -129,9 +130,7 @@ def validate_attachment_status(status: JsonObject) -> list[FieldError]:
         path = f"status.{field}"
         if names.count_utf8_bytes(error.get("message", "")) > _MAX_ERROR_LENGTH:
             errors.append(too_long(f"{path}.message", _MAX_BYTES))
-        code = error.get("errorCode")
-        if code is not None and code < 0:
-            errors.append(invalid_value(f"{path}.errorCode", code, names.format_range_error(0, 2**31 - 1)))
+        errors += validate_non_negative(error, path, "errorCode", detail=names.format_range_error(0, 2**31 - 1))
     return errors
 
 
@@ -150,8 +149,6 @@ def validate_attachment_update(new: JsonObject, old: JsonObject) -> list[FieldEr
 
 _FS_GROUP_POLICIES = ("File", "None", "ReadWriteOnceWithFSType")
 _LIFECYCLES = ("Persistent", "Ephemeral")
-_MIN_EXPIRATION_SECONDS = 600
-_MAX_EXPIRATION_SECONDS = 1 << 32
 
 
 def _validate_token_requests(requests: Sequence[JsonObject]) -> list[FieldError]:
@@ -165,11 +162,7 @@ def _validate_token_requests(requests: Sequence[JsonObject]) -> list[FieldError]
             continue
         seen.add(audience)
         seconds = request.get("expirationSeconds")
-        field_path = f"{path}.expirationSeconds"
-        if seconds is not None and seconds < _MIN_EXPIRATION_SECONDS:
-            errors.append(invalid_value(field_path, seconds, "may not specify a duration less than 10 minutes"))
-        if seconds is not None and seconds > _MAX_EXPIRATION_SECONDS:
-            errors.append(invalid_value(field_path, seconds, "may not specify a duration larger than 2^32 seconds"))
+        errors += validate_optional(seconds, validate_token_expiration, f"{path}.expirationSeconds")
     return errors
 
 
@@ -322,8 +315,7 @@ class CsiDriverStrategy(ConditionalUpdateStrategy):
         errors = validate_optional_enum(spec.get("fsGroupPolicy"), _FS_GROUP_POLICIES, "spec.fsGroupPolicy")
         errors += _validate_token_requests(spec.get("tokenRequests") or ())
         for mode in spec.get("volumeLifecycleModes") or ():
-            if mode not in _LIFECYCLES:
-                errors.append(not_supported("spec.volumeLifecycleModes", mode, _LIFECYCLES))
+            errors += validate_optional_enum(mode, _LIFECYCLES, "spec.volumeLifecycleModes")
         period = spec.get("nodeAllocatableUpdatePeriodSeconds")
         path = "spec.nodeAllocatableUpdatePeriodSeconds"
         if period is not None and period < 10:
@@ -357,9 +349,7 @@ class CsiNodeStrategy(ConditionalUpdateStrategy):
                 errors.append(
                     invalid_value(f"{path}.nodeID", node, f"must be {_MAX_NODE_ID_LENGTH} characters or less")
                 )
-            count = (driver.get("allocatable") or {}).get("count", 0)
-            if count < 0:
-                errors.append(invalid_value(f"{path}.allocatable.count", count, NON_NEGATIVE_MSG))
+            errors += validate_non_negative(driver.get("allocatable") or {}, f"{path}.allocatable", "count")
             errors += record_unique(name, seen, f"{path}.name")
             errors += _validate_topology_keys(driver.get("topologyKeys") or [], path)
         return errors

@@ -36,9 +36,16 @@ def validate_optional_subdomain(name: Any, path: str) -> list[FieldError]:
     return validate_format(name, names.validate_dns1123_subdomain, path) if name else []
 
 
-def validate_required(value: Any, rule: Callable[[Any], Iterable[str]], path: str) -> list[FieldError]:
+def validate_required(
+    value: Any, rule: Callable[[Any], Iterable[str]], path: str, missing_detail: str = ""
+) -> list[FieldError]:
     """Require a non-empty value that satisfies `rule`."""
-    return validate_format(value, rule, path) if value else [required(path)]
+    return validate_format(value, rule, path) if value else [required(path, missing_detail)]
+
+
+def validate_optional(value: Any, rule: Callable[[Any], Iterable[str]], path: str) -> list[FieldError]:
+    """Validate that a value is either None or satisfies `rule`. An empty value is checked like any other."""
+    return [] if value is None else validate_format(value, rule, path)
 
 
 def validate_each(
@@ -72,13 +79,34 @@ def validate_optional_enum(value: str | None, supported: Sequence[str], path: st
     return [] if value is None or value in supported else [not_supported(path, value, supported)]
 
 
-def validate_non_negative(parent: JsonObject, path: str, *fields: str) -> list[FieldError]:
+def validate_non_negative(
+    parent: JsonObject, path: str, *fields: str, detail: str = NON_NEGATIVE_MSG
+) -> list[FieldError]:
     """Return an error for each of `fields` that is set to a negative value."""
     return [
-        invalid_value(f"{path}.{field}", parent[field], NON_NEGATIVE_MSG)
+        invalid_value(f"{path}.{field}", parent[field], detail)
         for field in fields
         if parent.get(field) is not None and parent[field] < 0
     ]
+
+
+def validate_token_expiration(seconds: int) -> list[str]:
+    """Return the reasons why a service account token may not be requested with this lifetime."""
+    if seconds < 600:
+        return ["may not specify a duration less than 10 minutes"]
+    return ["may not specify a duration larger than 2^32 seconds"] if seconds > 1 << 32 else []
+
+
+def validate_port(port: int | str, path: str) -> list[FieldError]:
+    """Validate a port number or name."""
+    reasons = names.validate_port_name(port) if isinstance(port, str) else names.validate_port_number(port)
+    return [invalid_value(path, port, reason) for reason in reasons]
+
+
+def validate_kind(kind: str) -> list[str]:
+    """Return the reasons why a name cannot be a kind."""
+    reasons = names.validate_dns1035_label(kind.lower())
+    return [f"may have mixed case, but should otherwise match: {','.join(reasons)}"] if reasons else []
 
 
 def validate_lone_wildcard(items: Sequence[str], path: str, noun: str) -> list[FieldError]:

@@ -32,6 +32,7 @@ from kube32_sim.apis.validation import (
     record_unique,
     validate_enum,
     validate_format,
+    validate_kind,
     validate_label_selector,
     validate_optional_enum,
     validate_pointer_enum,
@@ -125,12 +126,7 @@ def _validate_param_kind(kind: JsonObject, path: str) -> list[FieldError]:
         errors.append(invalid_value(f"{path}.apiVersion", version, reason))
     else:
         errors += _validate_group_version(version, f"{path}.apiVersion")
-    if not name:
-        errors.append(required(f"{path}.kind"))
-    elif reasons := names.validate_dns1035_label(name.lower()):
-        reason = f"may have mixed case, but should otherwise match: {','.join(reasons)}"
-        errors.append(invalid_value(f"{path}.kind", name, reason))
-    return errors
+    return errors + validate_required(name, validate_kind, f"{path}.kind")
 
 
 def _validate_group_version(text: str, path: str) -> list[FieldError]:
@@ -265,8 +261,7 @@ def _validate_param_ref(reference: JsonObject, path: str) -> list[FieldError]:
 def _validate_actions(actions: Sequence[str], path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     for index, action in enumerate(actions):
-        if action not in _ACTIONS:
-            errors.append(not_supported(f"{path}[{index}]", action, _ACTIONS))
+        errors += validate_optional_enum(action, _ACTIONS, f"{path}[{index}]")
         if action in actions[:index]:
             errors.append(duplicate(f"{path}[{index}]", action))
     if "Deny" in actions and "Warn" in actions:

@@ -6,13 +6,14 @@ Rules and messages follow upstream's `pkg/apis/admissionregistration/validation`
 from collections.abc import Sequence
 from urllib.parse import urlsplit
 
-from kube32_sim.apimachinery.errors import FieldError, duplicate, invalid_value, not_supported, required
+from kube32_sim.apimachinery.errors import FieldError, duplicate, invalid_value, required
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apis.admissionregistration import DRY_RUN_SIDE_EFFECTS, REVIEW_VERSIONS
 from kube32_sim.apis.admissionregistration.expressions import Expression, ExpressionCompiler
 from kube32_sim.apis.cel.types import BOOL
 from kube32_sim.apis.validation import (
+    record_unique,
     validate_each,
     validate_format,
     validate_label_selector,
@@ -42,9 +43,8 @@ def validate_webhooks(obj: JsonObject) -> list[FieldError]:
         errors += validate_review_versions(
             webhook.get("admissionReviewVersions") or [], f"{path}.admissionReviewVersions"
         )
-        if name and name in seen:
-            errors.append(duplicate(f"{path}.name", name))
-        seen.add(name)
+        if name:
+            errors += record_unique(name, seen, f"{path}.name")
     return errors
 
 
@@ -159,8 +159,7 @@ def validate_rule(rule: JsonObject, path: str) -> list[FieldError]:
     errors = [] if operations else [required(f"{path}.operations")]
     errors += validate_lone_wildcard(operations, f"{path}.operations", "operations")
     for index, operation in enumerate(operations):
-        if operation not in OPERATIONS:
-            errors.append(not_supported(f"{path}.operations[{index}]", operation, OPERATIONS))
+        errors += validate_optional_enum(operation, OPERATIONS, f"{path}.operations[{index}]")
     groups = rule.get("apiGroups") or []
     versions = rule.get("apiVersions") or []
     errors += [] if groups else [required(f"{path}.apiGroups")]
@@ -211,8 +210,7 @@ def validate_match_conditions(owner: JsonObject, path: str, *, params: bool = Fa
     """Validate and compile the matchConditions of a webhook or policy. Set `params` if they may use that variable."""
     conditions = owner.get("matchConditions") or ()
     compiler = ExpressionCompiler(params=params)
-    errors: list[FieldError] = []
-    errors += validate_max_items(conditions, path, _MAX_CONDITIONS)
+    errors = validate_max_items(conditions, path, _MAX_CONDITIONS)
     seen: set[str] = set()
     for index, condition in enumerate(conditions):
         item_path = f"{path}[{index}]"
@@ -223,9 +221,8 @@ def validate_match_conditions(owner: JsonObject, path: str, *, params: bool = Fa
         else:
             errors.append(required(f"{item_path}.expression"))
         errors += validate_required(name, names.validate_qualified_name, f"{item_path}.name")
-        if name and name in seen:
-            errors.append(duplicate(f"{item_path}.name", name))
-        seen.add(name)
+        if name:
+            errors += record_unique(name, seen, f"{item_path}.name")
     return errors
 
 

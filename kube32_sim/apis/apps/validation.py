@@ -21,6 +21,7 @@ from kube32_sim.apis.validation import (
     validate_label_selector,
     validate_max_100_percent,
     validate_non_negative,
+    validate_optional_enum,
 )
 
 SELECTOR_MISMATCH_MSG = "`selector` does not match template `labels`"
@@ -229,8 +230,7 @@ def _validate_stateful_set_policies(spec: JsonObject) -> list[FieldError]:
     for field in ("whenDeleted", "whenScaled"):
         path = "spec.persistentVolumeClaimRetentionPolicy"
         value = spec["persistentVolumeClaimRetentionPolicy"][field]
-        if value not in _RETENTION_POLICIES:
-            errors.append(not_supported(f"{path}.{field}", value, _RETENTION_POLICIES))
+        errors += validate_optional_enum(value, _RETENTION_POLICIES, f"{path}.{field}")
     return errors
 
 

@@ -8,7 +8,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apis.autoscaling.conversion import SOURCE_FIELDS
 from kube32_sim.apis.core.pod.validation.resources import validate_container_resource_name
-from kube32_sim.apis.validation import validate_each, validate_format, validate_optional_enum
+from kube32_sim.apis.validation import validate_each, validate_optional_enum, validate_required
 
 _MAX_WINDOW_SECONDS = 3600
 _MAX_PERIOD_SECONDS = 1800
@@ -53,15 +53,11 @@ def _get_version_and_kind(reference: JsonObject) -> tuple[str, str]:
 
 
 def _validate_reference(reference: JsonObject, path: str) -> list[FieldError]:
-    return [error for field in ("kind", "name") for error in _validate_path_segment_field(reference, path, field, "")]
-
-
-def _validate_path_segment_field(parent: JsonObject, path: str, field: str, required_message: str) -> list[FieldError]:
-    """Validate a required field whose value must be usable as a URL path segment."""
-    value = parent.get(field, "")
-    if not value:
-        return [required(f"{path}.{field}", required_message)]
-    return validate_format(value, names.validate_path_segment, f"{path}.{field}")
+    return [
+        error
+        for field in ("kind", "name")
+        for error in validate_required(reference.get(field), names.validate_path_segment, f"{path}.{field}")
+    ]
 
 
 def _validate_api_version(reference: JsonObject, path: str, *, allow_core_group: bool) -> list[FieldError]:
@@ -143,10 +139,9 @@ def _validate_container_resource(source: JsonObject, path: str) -> list[FieldErr
     errors = _validate_resource_name(source, path)
     errors = errors or validate_container_resource_name(source["name"], f"{path}.name")
     container = source.get("container", "")
-    if not container:
-        errors.append(required(f"{path}.container", "must specify a container"))
-    else:
-        errors += validate_format(container, names.validate_dns1123_label, f"{path}.container")
+    errors += validate_required(
+        container, names.validate_dns1123_label, f"{path}.container", "must specify a container"
+    )
     return errors + _validate_resource_target(source.get("target") or {}, f"{path}.target")
 
 
@@ -174,9 +169,8 @@ def _validate_resource_target(target: JsonObject, path: str) -> list[FieldError]
 
 
 def _validate_identifier(source: JsonObject, path: str) -> list[FieldError]:
-    return _validate_path_segment_field(
-        source.get("metric") or {}, f"{path}.metric", "name", "must specify a metric name"
-    )
+    name = (source.get("metric") or {}).get("name")
+    return validate_required(name, names.validate_path_segment, f"{path}.metric.name", "must specify a metric name")
 
 
 def _validate_target(target: JsonObject, path: str) -> list[FieldError]:
@@ -228,9 +222,7 @@ def _validate_scaling_policy(policy: JsonObject, path: str) -> list[FieldError]:
     kind = policy.get("type", "")
     value = policy.get("value", 0)
     seconds = policy.get("periodSeconds", 0)
-    errors: list[FieldError] = []
-    if kind not in ("Percent", "Pods"):
-        errors.append(not_supported(f"{path}.type", kind, ("Percent", "Pods")))
+    errors = validate_optional_enum(kind, ("Percent", "Pods"), f"{path}.type")
     if value <= 0:
         errors.append(invalid_value(f"{path}.value", value, "must be greater than zero"))
     if seconds <= 0:

@@ -29,6 +29,7 @@ from kube32_sim.apis.validation import (
     validate_label_selector,
     validate_max_items,
     validate_non_negative,
+    validate_optional_enum,
 )
 
 _ACTIONS = ("Count", "FailIndex", "FailJob", "Ignore")
@@ -373,10 +374,8 @@ def _validate_restart_policy(spec: JsonObject, path: str) -> list[FieldError]:
 
 def _validate_replacement_policy(spec: JsonObject, path: str) -> list[FieldError]:
     policy = spec.get("podReplacementPolicy")
-    if policy is None:
-        return []
     supported = ("Failed",) if spec.get("podFailurePolicy") is not None else ("Failed", "TerminatingOrFailed")
-    return [] if policy in supported else [not_supported(f"{path}.podReplacementPolicy", policy, supported)]
+    return validate_optional_enum(policy, supported, f"{path}.podReplacementPolicy")
 
 
 def validate_job_update(new: JsonObject, old: JsonObject) -> list[FieldError]:

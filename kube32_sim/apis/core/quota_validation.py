@@ -16,16 +16,15 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apis.core.pod.validation.resources import (
     OBJECT_COUNT_RESOURCES,
-    is_extended_resource,
     is_huge_page,
     is_native_resource,
     validate_container_resource_name,
+    validate_quantity,
     validate_resource_name,
 )
 from kube32_sim.apis.validation import record_unique, validate_format
 
 _LIMIT_FIELDS = ("max", "min", "default", "defaultRequest", "maxLimitRequestRatio")
-_INTEGER_MSG = "must be an integer"
 COMPUTE_RESOURCES = ("cpu", "memory", "ephemeral-storage")
 _QUOTA_RESOURCES = OBJECT_COUNT_RESOURCES.union(
     COMPUTE_RESOURCES,
@@ -234,10 +233,9 @@ def _validate_quantities(values: JsonObject, path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     for name in sorted(values):
         subpath = f"{path}[{name}]"
-        value = values[name]
-        errors += _validate_quota_name(name, subpath) + validate_non_negative_quantity(value, subpath)
-        if (name in OBJECT_COUNT_RESOURCES or is_extended_resource(name)) and parse_nanos(value) % quantity.NANO:
-            errors.append(invalid_value(subpath, str(value), _INTEGER_MSG))
+        errors += _validate_quota_name(name, subpath) + validate_quantity(
+            name, quantity.parse(str(values[name])), subpath
+        )
     return errors
 
 

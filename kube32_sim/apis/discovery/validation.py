@@ -11,6 +11,7 @@ from kube32_sim.apis.validation import (
     validate_enum,
     validate_format,
     validate_max_items,
+    validate_optional,
     validate_pointer_enum,
 )
 
@@ -39,8 +40,7 @@ def _validate_endpoint_address(address: JsonObject, path: str) -> list[FieldErro
     errors = validate_ip(ip, f"{path}.ip")
     if hostname:
         errors += validate_format(hostname, names.validate_dns1123_label, f"{path}.hostname")
-    if node is not None:
-        errors += validate_format(node, names.validate_dns1123_subdomain, f"{path}.nodeName")
+    errors += validate_optional(node, names.validate_dns1123_subdomain, f"{path}.nodeName")
     return errors + validate_non_special_ip(ip, f"{path}.ip")
 
 
@@ -58,10 +58,7 @@ def _validate_endpoint_port(port: JsonObject, require_name: bool, path: str) -> 
 
 
 def _validate_app_protocol(port: JsonObject, path: str) -> list[FieldError]:
-    protocol = port.get("appProtocol")
-    if protocol is None:
-        return []
-    return validate_format(protocol, names.validate_qualified_name, f"{path}.appProtocol")
+    return validate_optional(port.get("appProtocol"), names.validate_qualified_name, f"{path}.appProtocol")
 
 
 _ADDRESS_TYPES = ("FQDN", "IPv4", "IPv6")
@@ -99,10 +96,8 @@ def _validate_slice_endpoint(endpoint: JsonObject, kind: str, path: str) -> list
         errors += _validate_slice_address(address, kind, f"{path}.addresses[{index}]")
     node = endpoint.get("nodeName")
     hostname = endpoint.get("hostname")
-    if node is not None:
-        errors += validate_format(node, names.validate_dns1123_subdomain, f"{path}.nodeName")
-    if hostname is not None:
-        errors += validate_format(hostname, names.validate_dns1123_label, f"{path}.hostname")
+    errors += validate_optional(node, names.validate_dns1123_subdomain, f"{path}.nodeName")
+    errors += validate_optional(hostname, names.validate_dns1123_label, f"{path}.hostname")
     return errors + _validate_hints(endpoint.get("hints") or {}, f"{path}.hints")
 
 

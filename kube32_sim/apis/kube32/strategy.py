@@ -5,7 +5,6 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.errors import (
-    NON_NEGATIVE_MSG,
     FieldError,
     forbidden_field,
     invalid_value,
@@ -17,6 +16,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.names import validate_dns1123_label
 from kube32_sim.apis.base_strategies import SpecStrategy
 from kube32_sim.apis.kube32 import GROUP, is_sha256
+from kube32_sim.apis.validation import validate_non_negative, validate_optional_enum
 
 
 class DeviceDriver(NamedTuple):
@@ -154,8 +154,7 @@ class CheckpointStrategy(SpecStrategy):
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         spec = obj["spec"]
         errors = [] if spec.get("podName") else [required("spec.podName")]
-        if spec["action"] not in ("Move", "Save"):
-            errors.append(not_supported("spec.action", spec["action"], ("Move", "Save")))
+        errors += validate_optional_enum(spec["action"], ("Move", "Save"), "spec.action")
         return errors
 
 
@@ -172,9 +171,7 @@ class FirmwareRolloutStrategy(SpecStrategy):
             errors.append(required("spec.sha256", "must be the SHA-256 digest of the staged firmware image"))
         elif not is_sha256(spec["sha256"].lower()):
             errors.append(invalid_value("spec.sha256", spec["sha256"], "must be 64 hexadecimal digits"))
-        if spec["nodeTimeoutSeconds"] < 0:
-            errors.append(invalid_value("spec.nodeTimeoutSeconds", spec["nodeTimeoutSeconds"], NON_NEGATIVE_MSG))
-        return errors
+        return errors + validate_non_negative(spec, "spec", "nodeTimeoutSeconds")
 
 
 def is_rollout_active(rollout: JsonObject) -> bool:

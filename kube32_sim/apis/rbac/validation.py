@@ -4,7 +4,12 @@ from kube32_sim.apimachinery.errors import FieldError, invalid_value, not_suppor
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apis.rbac import GROUP
-from kube32_sim.apis.validation import validate_format, validate_label_selector, validate_required
+from kube32_sim.apis.validation import (
+    validate_label_selector,
+    validate_optional_enum,
+    validate_optional_subdomain,
+    validate_required,
+)
 
 
 def validate_rules(obj: JsonObject, namespaced: bool) -> list[FieldError]:
@@ -60,8 +65,7 @@ def validate_binding(obj: JsonObject, namespaced: bool) -> list[FieldError]:
     if group != GROUP:
         errors.append(not_supported("roleRef.apiGroup", group, (GROUP,)))
     kinds = ("Role", "ClusterRole") if namespaced else ("ClusterRole",)
-    if kind not in kinds:
-        errors.append(not_supported("roleRef.kind", kind, kinds))
+    errors += validate_optional_enum(kind, kinds, "roleRef.kind")
     errors += validate_required(name, names.validate_path_segment, "roleRef.name")
     for index, subject in enumerate(obj.get("subjects") or ()):
         errors += _validate_subject(subject, namespaced, f"subjects[{index}]")
@@ -74,8 +78,7 @@ def _validate_subject(subject: JsonObject, namespaced: bool, path: str) -> list[
     group = subject.get("apiGroup", "")
     errors = [] if name else [required(f"{path}.name")]
     if kind == "ServiceAccount":
-        if name:
-            errors += validate_format(name, names.validate_dns1123_subdomain, f"{path}.name")
+        errors += validate_optional_subdomain(name, f"{path}.name")
         if group:
             errors.append(not_supported(f"{path}.apiGroup", group, ("",)))
         if not namespaced and not subject.get("namespace"):

@@ -32,6 +32,7 @@ from kube32_sim.apis.validation import (
     validate_format,
     validate_immutable,
     validate_max_items,
+    validate_non_negative,
     validate_required,
 )
 
@@ -73,12 +74,11 @@ def validate_resource_slice(spec: JsonObject, old: JsonObject | None) -> list[Fi
 def _validate_pool(pool: JsonObject) -> list[FieldError]:
     errors = validate_pool_name(pool.get("name", ""), "spec.pool.name")
     count = pool.get("resourceSliceCount", 0)
-    generation = pool.get("generation", 0)
     if count <= 0:
         errors.append(invalid_value("spec.pool.resourceSliceCount", count, "must be greater than zero"))
-    if generation < 0:
-        errors.append(invalid_value("spec.pool.generation", generation, "must be greater than or equal to zero"))
-    return errors
+    return errors + validate_non_negative(
+        pool, "spec.pool", "generation", detail="must be greater than or equal to zero"
+    )
 
 
 def _validate_node_selection(parent: JsonObject, path: str, *, is_device: bool) -> list[FieldError]:

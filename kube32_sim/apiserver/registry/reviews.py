@@ -6,18 +6,17 @@ from typing import NamedTuple, Protocol
 
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes, Authorizer
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
-from kube32_sim.apimachinery.errors import FieldError, bad_request, invalid, invalid_value, method_not_allowed
+from kube32_sim.apimachinery.errors import FieldError, bad_request, invalid, method_not_allowed
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import SERVICE_ACCOUNT_PREFIX, User
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis import authorization
 from kube32_sim.apis.core.service_account_tokens import SigningKey, sign_token
+from kube32_sim.apis.validation import validate_format, validate_token_expiration
 
 _AUTHORIZATION = "authorization.k8s.io"
 AUTHENTICATION_GROUP = "authentication.k8s.io"
-_MIN_EXPIRATION_SECONDS = 600
-_MAX_EXPIRATION_SECONDS = 1 << 32
 _HOUR = 3600
 
 
@@ -176,14 +175,8 @@ def issue_token(
 def check_token_request(request: JsonObject) -> None:
     """Raise a 422 if expirationSeconds is out of range."""
     seconds = (request.get("spec") or {}).get("expirationSeconds", _HOUR)
-    reason = ""
-    if seconds < _MIN_EXPIRATION_SECONDS:
-        reason = "may not specify a duration less than 10 minutes"
-    elif seconds > _MAX_EXPIRATION_SECONDS:
-        reason = "may not specify a duration larger than 2^32 seconds"
-    if reason:
-        error = invalid_value("spec.expirationSeconds", seconds, reason)
-        raise invalid(AUTHENTICATION_GROUP, "TokenRequest", "", [error])
+    if errors := validate_format(seconds, validate_token_expiration, "spec.expirationSeconds"):
+        raise invalid(AUTHENTICATION_GROUP, "TokenRequest", "", errors)
 
 
 def _build_claims(

@@ -8,9 +8,11 @@ from kube32_sim.apimachinery.schema import OBJECT_META
 from kube32_sim.apimachinery.serializer.decode import DecodeError, decode_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.meta import validate_object_metadata
-from kube32_sim.apimachinery.validation.names import validate_dns1035_label, validate_path_segment
+from kube32_sim.apimachinery.validation.names import validate_path_segment
 from kube32_sim.apis.apiextensions.structural.values import to_go_json
 from kube32_sim.apis.apiextensions.structural.visitor import build_child_path
+from kube32_sim.apis.string_formats import can_parse
+from kube32_sim.apis.validation import validate_format, validate_kind
 
 _NOT_STRING_MSG = "must be a string"
 
@@ -58,17 +60,11 @@ def drop_malformed_metadata(value: Any) -> None:
             del value[name]
     metadata = value.get("metadata")
     if isinstance(metadata, dict):
-        value["metadata"] = {name: item for name, item in metadata.items() if _is_decodable({name: item})}
+        value["metadata"] = {
+            name: item for name, item in metadata.items() if can_parse(decode_value, {name: item}, OBJECT_META)
+        }
     elif metadata is not None:
         del value["metadata"]
-
-
-def _is_decodable(metadata: JsonObject) -> bool:
-    try:
-        decode_value(metadata, OBJECT_META)
-    except DecodeError:
-        return False
-    return True
 
 
 def validate_embedded_resource(value: Any, path: str) -> list[FieldError]:
@@ -78,30 +74,24 @@ def validate_embedded_resource(value: Any, path: str) -> list[FieldError]:
     errors = [required(build_child_path(path, name)) for name in ("apiVersion", "kind") if name not in value]
     for name, item in value.items():
         if name == "apiVersion":
-            errors += _validate_string_field(item, build_child_path(path, name), _find_version_error)
+            errors += _validate_string_field(item, build_child_path(path, name), _validate_api_version)
         elif name == "kind":
-            errors += _validate_string_field(item, build_child_path(path, name), _find_kind_error)
+            errors += _validate_string_field(item, build_child_path(path, name), validate_kind)
         elif name == "metadata":
             errors += _validate_metadata(item, build_child_path(path, name))
     return errors
 
 
-def _validate_string_field(value: Any, path: str, check: Callable[[str], str]) -> list[FieldError]:
+def _validate_string_field(value: Any, path: str, rule: Callable[[str], list[str]]) -> list[FieldError]:
     if not isinstance(value, str):
         return [invalid_value(path, to_go_json(value), _NOT_STRING_MSG)]
     if not value:
         return [invalid_value(path, value, "must not be empty")]
-    reason = check(value)
-    return [invalid_value(path, value, reason)] if reason else []
+    return validate_format(value, rule, path)
 
 
-def _find_version_error(version: str) -> str:
-    return f"unexpected GroupVersion string: {version}" if version.count("/") > 1 else ""
-
-
-def _find_kind_error(kind: str) -> str:
-    reasons = validate_dns1035_label(kind.lower())
-    return f"may have mixed case, but should otherwise match: {','.join(reasons)}" if reasons else ""
+def _validate_api_version(version: str) -> list[str]:
+    return [f"unexpected GroupVersion string: {version}"] if version.count("/") > 1 else []
 
 
 def _validate_metadata(value: Any, path: str) -> list[FieldError]:

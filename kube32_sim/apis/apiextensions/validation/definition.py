@@ -22,7 +22,13 @@ from kube32_sim.apis.apiextensions.validation.openapi import (
 )
 from kube32_sim.apis.apiextensions.validation.schemas import validate_schema
 from kube32_sim.apis.apiextensions.validation.selectable import validate_selectable_fields
-from kube32_sim.apis.validation import validate_each, validate_enum, validate_immutable
+from kube32_sim.apis.validation import (
+    validate_each,
+    validate_enum,
+    validate_immutable,
+    validate_kind,
+    validate_optional,
+)
 
 _HOISTABLE_FIELDS = ("schema", "subresources", "additionalPrinterColumns", "selectableFields")
 _LISTS = ("additionalPrinterColumns", "selectableFields")
@@ -467,10 +473,7 @@ def _validate_names(crd_names: JsonObject, path: str) -> list[FieldError]:
     for field in ("plural", "singular"):
         errors += _validate_label(crd_names.get(field), f"{path}.{field}")
     for field in ("kind", "listKind"):
-        value = crd_names.get(field)
-        if value and (reasons := names.validate_dns1035_label(value.lower())):
-            reason = f"may have mixed case, but should otherwise match: {','.join(reasons)}"
-            errors.append(invalid_value(f"{path}.{field}", value, reason))
+        errors += validate_optional(crd_names.get(field) or None, validate_kind, f"{path}.{field}")
     for index, short in enumerate(crd_names.get("shortNames") or ()):
         errors += _validate_label(short, f"{path}.shortNames[{index}]", allow_empty=False)
     if crd_names.get("kind") and crd_names["kind"] == crd_names.get("listKind"):

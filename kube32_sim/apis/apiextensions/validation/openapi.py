@@ -27,8 +27,7 @@ def validate_map_type(schema: JsonObject, path: str) -> list[FieldError]:
     if value is None:
         return []
     errors = _require_type(schema, path, "object", "x-kubernetes-map-type")
-    if value not in ("atomic", "granular"):
-        errors.append(not_supported(f"{path}.{MAP_TYPE}", value, ("atomic", "granular")))
+    errors += validate_optional_enum(value, ("atomic", "granular"), f"{path}.{MAP_TYPE}")
     return errors
 
 
@@ -49,8 +48,7 @@ def validate_list_type(schema: JsonObject, path: str, *, atomic_sets: bool, map_
         errors = _require_type(schema, path, "array", LIST_TYPE)
         if not errors and atomic_sets and is_non_atomic_set(schema):
             errors = _validate_atomic_items(schema["items"], f"{path}.items")
-        if value not in ("atomic", "set", "map"):
-            errors.append(not_supported(f"{path}.{LIST_TYPE}", value, ("atomic", "set", "map")))
+        errors += validate_optional_enum(value, ("atomic", "set", "map"), f"{path}.{LIST_TYPE}")
     keys = schema.get(MAP_KEYS)
     reason = "must be map if x-kubernetes-list-map-keys is non-empty"
     if keys and value is None:

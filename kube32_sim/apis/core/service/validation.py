@@ -20,8 +20,10 @@ from kube32_sim.apis.validation import (
     record_unique,
     validate_enum,
     validate_format,
+    validate_optional,
     validate_optional_enum,
     validate_pointer_enum,
+    validate_port,
     validate_required,
 )
 
@@ -46,8 +48,7 @@ def validate_cluster_ips(spec: JsonObject) -> list[FieldError]:
     families = spec.get("ipFamilies") or []
     errors = _validate_primary_ip(spec.get("clusterIP", ""), addresses)
     for index, family in enumerate(families):
-        if family not in FAMILIES:
-            errors.append(not_supported(f"{_FAMILIES_PATH}[{index}]", family, FAMILIES))
+        errors += validate_optional_enum(family, FAMILIES, f"{_FAMILIES_PATH}[{index}]")
         if family in families[:index]:
             errors.append(duplicate(f"{_FAMILIES_PATH}[{index}]", family))
     errors += validate_optional_enum(spec.get("ipFamilyPolicy"), POLICIES, "spec.ipFamilyPolicy")
@@ -243,12 +244,8 @@ def _validate_port(port: JsonObject, require_name: bool, seen: set[str], path: s
         errors.append(required(f"{path}.name"))
     errors += validate_format(number, names.validate_port_number, f"{path}.port")
     errors += validate_enum(port.get("protocol"), PROTOCOLS, f"{path}.protocol")
-    reasons = names.validate_port_name(target) if isinstance(target, str) else names.validate_port_number(target)
-    errors += [invalid_value(f"{path}.targetPort", target, reason) for reason in reasons]
-    protocol = port.get("appProtocol")
-    if protocol is not None:
-        errors += validate_format(protocol, names.validate_qualified_name, f"{path}.appProtocol")
-    return errors
+    errors += validate_port(target, f"{path}.targetPort")
+    return errors + validate_optional(port.get("appProtocol"), names.validate_qualified_name, f"{path}.appProtocol")
 
 
 def _validate_session_affinity(spec: JsonObject) -> list[FieldError]:

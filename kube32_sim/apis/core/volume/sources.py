@@ -13,7 +13,7 @@ from kube32_sim.apis.core.pod.validation.volume_sources import (
     validate_iscsi_target,
     validate_portal_length,
 )
-from kube32_sim.apis.validation import validate_format
+from kube32_sim.apis.validation import validate_required
 
 _CSI_SECRETS = (
     "controllerPublishSecretRef",
@@ -86,12 +86,8 @@ def _validate_csi(source: JsonObject, path: str) -> list[FieldError]:
 
 
 def _validate_secret_reference(reference: JsonObject, path: str) -> list[FieldError]:
-    errors: list[FieldError] = []
-    for field, check in (("name", names.validate_dns1123_subdomain), ("namespace", names.validate_dns1123_label)):
-        value = reference.get(field, "")
-        subpath = f"{path}.{field}"
-        errors += validate_format(value, check, subpath) if value else [required(subpath)]
-    return errors
+    errors = validate_required(reference.get("name"), names.validate_dns1123_subdomain, f"{path}.name")
+    return errors + validate_required(reference.get("namespace"), names.validate_dns1123_label, f"{path}.namespace")
 
 
 _SOURCES = (

@@ -18,6 +18,7 @@ from kube32_sim.apis.validation import (
     validate_format,
     validate_immutable,
     validate_label_selector,
+    validate_optional,
     validate_optional_enum,
     validate_optional_subdomain,
 )
@@ -77,8 +78,7 @@ def _validate_data_sources(spec: JsonObject, path: str) -> list[FieldError]:
         subpath = f"{path}.dataSourceRef"
         namespace = reference.get("namespace", "")
         errors += _validate_data_source(reference, subpath)
-        reasons = names.validate_dns1123_label(namespace) if namespace else ()
-        errors += [invalid_value(f"{subpath}.namespace", namespace, reason) for reason in reasons]
+        errors += validate_optional(namespace or None, names.validate_dns1123_label, f"{subpath}.namespace")
         if source is not None and namespace:
             reason = "may not be specified when dataSourceRef.namespace is specified"
             errors.append(invalid_value(path, {}, reason))
@@ -94,8 +94,7 @@ def _validate_data_source(source: JsonObject, path: str) -> list[FieldError]:
     if not group and kind != "PersistentVolumeClaim":
         reason = "must be 'PersistentVolumeClaim' when referencing the default apiGroup"
         errors.append(invalid_value(path, kind, reason))
-    reasons = names.validate_dns1123_subdomain(group) if group else ()
-    return errors + [invalid_value(f"{path}.apiGroup", group, reason) for reason in reasons]
+    return errors + validate_optional_subdomain(group, f"{path}.apiGroup")
 
 
 def normalize_data_sources(spec: JsonObject, old_spec: JsonObject | None) -> None:

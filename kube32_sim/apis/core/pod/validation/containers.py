@@ -4,13 +4,11 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from kube32_sim.apimachinery.errors import (
-    NON_NEGATIVE_MSG,
     FieldError,
     duplicate,
     forbidden_field,
     invalid_value,
     not_found_field,
-    not_supported,
     required,
 )
 from kube32_sim.apimachinery.leniency import is_lenient, omits_probe_handler
@@ -32,6 +30,10 @@ from kube32_sim.apis.validation import (
     validate_enum,
     validate_format,
     validate_max_items,
+    validate_non_negative,
+    validate_optional_enum,
+    validate_port,
+    validate_required,
 )
 
 PULL_POLICIES = ("Always", "IfNotPresent", "Never")
@@ -89,13 +91,10 @@ def _validate_restart_policy(container: JsonObject, path: str) -> list[FieldErro
     """Validate a container's `restartPolicy` and `restartPolicyRules`."""
     policy = container.get("restartPolicy")
     rules = container.get("restartPolicyRules") or ()
-    errors: list[FieldError] = []
-    if policy is None:
-        if rules:
-            reason = "must specify restartPolicy when restart rules are used"
-            errors.append(required(f"{path}.restartPolicy", reason))
-    elif policy not in ("Always", "Never", "OnFailure"):
-        errors.append(not_supported(f"{path}.restartPolicy", policy, ("Always", "Never", "OnFailure")))
+    errors = validate_optional_enum(policy, ("Always", "Never", "OnFailure"), f"{path}.restartPolicy")
+    if policy is None and rules:
+        reason = "must specify restartPolicy when restart rules are used"
+        errors.append(required(f"{path}.restartPolicy", reason))
     errors += validate_max_items(rules, f"{path}.restartPolicyRules", _MAX_RULES)
     return errors + validate_each(rules, _validate_restart_rule, f"{path}.restartPolicyRules")
 
@@ -103,15 +102,12 @@ def _validate_restart_policy(container: JsonObject, path: str) -> list[FieldErro
 def _validate_restart_rule(rule: JsonObject, path: str) -> list[FieldError]:
     action = rule.get("action", "")
     codes = rule.get("exitCodes")
-    errors: list[FieldError] = []
-    if action not in ("Restart", "RestartAllContainers"):
-        errors.append(not_supported(f"{path}.action", action, ("Restart", "RestartAllContainers")))
+    errors = validate_optional_enum(action, ("Restart", "RestartAllContainers"), f"{path}.action")
     if codes is None:
         return [*errors, required(f"{path}.exitCodes", "must be specified")]
     operator = codes.get("operator", "")
     values = codes.get("values") or ()
-    if operator not in ("In", "NotIn"):
-        errors.append(not_supported(f"{path}.exitCodes.operator", operator, ("In", "NotIn")))
+    errors += validate_optional_enum(operator, ("In", "NotIn"), f"{path}.exitCodes.operator")
     return errors + validate_max_items(values, f"{path}.exitCodes.values", _MAX_EXIT_CODES)
 
 
@@ -245,10 +241,7 @@ def validate_ports(ports: Sequence[JsonObject], path: str) -> list[FieldError]:
                 errors.append(duplicate(f"{subpath}.name", name))
             names.add(name)
         number = port.get("containerPort", 0)
-        if number == 0:
-            errors.append(required(f"{subpath}.containerPort"))
-        else:
-            errors += validate_format(number, validate_port_number, f"{subpath}.containerPort")
+        errors += validate_required(number, validate_port_number, f"{subpath}.containerPort")
         if host := port.get("hostPort"):
             errors += validate_format(host, validate_port_number, f"{subpath}.hostPort")
         if port.get("protocol") not in PROTOCOLS:
@@ -286,9 +279,7 @@ def _validate_resize_policy(policies: Sequence[JsonObject], restart_policy: str,
 def validate_probe(kind: str, probe: JsonObject, path: str, *, skip_handler: bool = False) -> list[FieldError]:
     """Validate a probe. `kind` is one of `PROBES`."""
     errors = [] if skip_handler else _validate_handler(probe, _PROBE_HANDLERS, None, path)
-    for field in _PROBE_NUMERIC_FIELDS:
-        if probe.get(field, 0) < 0:
-            errors.append(invalid_value(f"{path}.{field}", probe[field], NON_NEGATIVE_MSG))
+    errors += validate_non_negative(probe, path, *_PROBE_NUMERIC_FIELDS)
     grace = probe.get("terminationGracePeriodSeconds")
     if grace is not None and grace <= 0:
         errors.append(invalid_value(f"{path}.terminationGracePeriodSeconds", grace, "must be greater than 0"))
@@ -334,15 +325,8 @@ def _validate_action(kind: str, action: JsonObject, grace: int | None, path: str
 
 def _validate_http_get(action: JsonObject, path: str) -> list[FieldError]:
     errors = validate_port(action.get("port", 0), f"{path}.port")
-    if action.get("scheme") not in ("HTTP", "HTTPS"):
-        errors.append(not_supported(f"{path}.scheme", action.get("scheme", ""), ("HTTP", "HTTPS")))
+    errors += validate_optional_enum(action.get("scheme", ""), ("HTTP", "HTTPS"), f"{path}.scheme")
     for header in action.get("httpHeaders") or ():
         name = header.get("name", "")
         errors += validate_format(name, validate_http_header_name, f"{path}.httpHeaders")
     return errors
-
-
-def validate_port(port: int | str, path: str) -> list[FieldError]:
-    """Validate a port number or name."""
-    reasons = validate_port_name(port) if isinstance(port, str) else validate_port_number(port)
-    return [invalid_value(path, port, reason) for reason in reasons]

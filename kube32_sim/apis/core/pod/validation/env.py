@@ -1,6 +1,7 @@
 """Validate the `env` and `envFrom` fields of containers."""
 
 from collections.abc import Collection, Sequence
+from functools import partial
 
 from kube32_sim.apimachinery.errors import FieldError, invalid_value, not_found_field, not_supported, required
 from kube32_sim.apimachinery.quantity import parse
@@ -197,6 +198,4 @@ def validate_env_from(sources: Sequence[JsonObject], path: str) -> list[FieldErr
 
 
 def _validate_object_name(name: str | None, path: str) -> list[FieldError]:
-    if not name:
-        return [required(path)]
-    return [invalid_value(path, name, reason) for reason in validate_dns1123_subdomain(name, prefix=True)]
+    return validate_required(name, partial(validate_dns1123_subdomain, prefix=True), path)

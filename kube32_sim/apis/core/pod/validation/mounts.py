@@ -11,6 +11,7 @@ from kube32_sim.apimachinery.errors import (
     required,
 )
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.validation import validate_optional_enum
 
 _PROPAGATION_MODES = ("Bidirectional", "HostToContainer", "None")
 _RECURSIVE_READ_ONLY_MODES = ("Disabled", "Enabled", "IfPossible")
@@ -88,9 +89,7 @@ def validate_no_backsteps(text: str, path: str) -> list[FieldError]:
 
 
 def _validate_propagation(mode: str, container: JsonObject, path: str) -> list[FieldError]:
-    errors: list[FieldError] = []
-    if mode not in _PROPAGATION_MODES:
-        errors.append(not_supported(path, mode, _PROPAGATION_MODES))
+    errors = validate_optional_enum(mode, _PROPAGATION_MODES, path)
     privileged = (container.get("securityContext") or {}).get("privileged")
     if mode == "Bidirectional" and not privileged:
         reason = "Bidirectional mount propagation is available only to privileged containers"

@@ -197,8 +197,7 @@ def validate_spread_constraints(constraints: Sequence[JsonObject], path: str) ->
             errors.append(invalid_value(f"{item_path}.maxSkew", skew, "must be greater than zero"))
         if not key:
             errors.append(required(f"{item_path}.topologyKey", "can not be empty"))
-        if action not in ("DoNotSchedule", "ScheduleAnyway"):
-            errors.append(not_supported(f"{item_path}.whenUnsatisfiable", action, ("DoNotSchedule", "ScheduleAnyway")))
+        errors += validate_optional_enum(action, ("DoNotSchedule", "ScheduleAnyway"), f"{item_path}.whenUnsatisfiable")
         remaining[key, action] -= 1
         if remaining[key, action]:
             errors.append(duplicate(f"{item_path}.{{topologyKey, whenUnsatisfiable}}", f"{{{key}, {action}}}"))
@@ -216,8 +215,7 @@ def _validate_spread_options(constraint: JsonObject, action: str, path: str) -> 
             reason = f"can only use minDomains if whenUnsatisfiable=DoNotSchedule, not {action}"
             errors.append(invalid_value(f"{path}.minDomains", minimum, reason))
     for field in ("nodeAffinityPolicy", "nodeTaintsPolicy"):
-        if field in constraint and constraint[field] not in ("Honor", "Ignore"):
-            errors.append(not_supported(f"{path}.{field}", constraint[field], ("Honor", "Ignore")))
+        errors += validate_optional_enum(constraint.get(field), ("Honor", "Ignore"), f"{path}.{field}")
     keys = constraint.get("matchLabelKeys") or ()
     selector = constraint.get("labelSelector")
     errors += _validate_label_keys(keys, selector, f"{path}.matchLabelKeys")

@@ -20,7 +20,7 @@ from kube32_sim.apimachinery.validation.names import (
 from kube32_sim.apis.core.pod.state import iter_all_containers
 from kube32_sim.apis.core.pod.validation import formatting
 from kube32_sim.apis.core.pod.validation.mounts import validate_descending_path
-from kube32_sim.apis.validation import validate_format
+from kube32_sim.apis.validation import validate_format, validate_optional, validate_optional_enum
 
 _MAX_CREDENTIAL_KIB = 64
 _MAX_DOMAIN_LENGTH = 256
@@ -49,11 +49,9 @@ _PLAIN_BOOL_FIELDS = frozenset(("hostPID", "hostIPC"))  # not pointers in Go, so
 def validate_windows_options(options: JsonObject | None, path: str) -> list[FieldError]:
     if options is None:
         return []
-    errors: list[FieldError] = []
     name = options.get("gmsaCredentialSpecName")
     credential = options.get("gmsaCredentialSpec")
-    if name is not None:
-        errors += validate_format(name, validate_dns1123_subdomain, f"{path}.gmsaCredentialSpecName")
+    errors = validate_optional(name, validate_dns1123_subdomain, f"{path}.gmsaCredentialSpecName")
     if credential is not None:
         size = count_utf8_bytes(credential)
         if not size:
@@ -63,9 +61,7 @@ def validate_windows_options(options: JsonObject | None, path: str) -> list[Fiel
             reason = f"gmsaCredentialSpec size must be under {_MAX_CREDENTIAL_KIB} KiB"
             errors.append(invalid_value(f"{path}.gmsaCredentialSpec", credential, reason))
     user = options.get("runAsUserName")
-    if user is not None:
-        errors += validate_format(user, _validate_user_name, f"{path}.runAsUserName")
-    return errors
+    return errors + validate_optional(user, _validate_user_name, f"{path}.runAsUserName")
 
 
 def _validate_user_name(name: str) -> list[str]:
@@ -194,13 +190,19 @@ def validate_pod_security(spec: JsonObject, path: str) -> list[FieldError]:
         return errors
     if sysctls := security.get("sysctls"):
         errors += _validate_sysctls(sysctls, spec, f"{subpath}.sysctls")
-    errors += _validate_enum(security, "fsGroupChangePolicy", ("Always", "OnRootMismatch"), subpath)
+    errors += validate_optional_enum(
+        security.get("fsGroupChangePolicy"), ("Always", "OnRootMismatch"), f"{subpath}.fsGroupChangePolicy"
+    )
     errors += _validate_seccomp(security.get("seccompProfile"), f"{subpath}.seccompProfile")
     errors += validate_windows_options(security.get("windowsOptions"), f"{subpath}.windowsOptions")
     errors += _validate_app_armor(security.get("appArmorProfile"), f"{subpath}.appArmorProfile")
-    errors += _validate_enum(security, "supplementalGroupsPolicy", ("Merge", "Strict"), subpath)
+    errors += validate_optional_enum(
+        security.get("supplementalGroupsPolicy"), ("Merge", "Strict"), f"{subpath}.supplementalGroupsPolicy"
+    )
     # MountOption needs the SELinuxMount feature gate, off in 1.36.
-    errors += _validate_enum(security, "seLinuxChangePolicy", ("Recursive",), subpath)
+    errors += validate_optional_enum(
+        security.get("seLinuxChangePolicy"), ("Recursive",), f"{subpath}.seLinuxChangePolicy"
+    )
     return errors
 
 
@@ -209,7 +211,7 @@ def validate_container_security(security: JsonObject, host_users: bool, path: st
     for field in ("runAsUser", "runAsGroup"):
         errors += _validate_user_or_group_id(security, field, path)
     if "procMount" in security:
-        errors += _validate_enum(security, "procMount", ("Default", "Unmasked"), path)
+        errors += validate_optional_enum(security.get("procMount"), ("Default", "Unmasked"), f"{path}.procMount")
         if security["procMount"] == "Unmasked" and host_users:
             reason = "`hostUsers` must be false to use `Unmasked`"
             errors.append(invalid_value(f"{path}.procMount", "Unmasked", reason))
@@ -233,11 +235,6 @@ def _validate_user_or_group_id(security: JsonObject, field: str, path: str) -> l
     if value is None:
         return []
     return validate_format(value, validate_user_or_group_id, f"{path}.{field}")
-
-
-def _validate_enum(parent: JsonObject, field: str, supported: tuple[str, ...], path: str) -> list[FieldError]:
-    value = parent.get(field)
-    return [] if field not in parent or value in supported else [not_supported(f"{path}.{field}", value, supported)]
 
 
 def _validate_seccomp(profile: JsonObject | None, path: str) -> list[FieldError]:

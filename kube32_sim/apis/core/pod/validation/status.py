@@ -7,7 +7,6 @@ from kube32_sim.apimachinery.errors import (
     duplicate,
     forbidden_field,
     invalid_value,
-    not_supported,
     required,
 )
 from kube32_sim.apimachinery.types import JsonObject
@@ -20,7 +19,13 @@ from kube32_sim.apimachinery.validation.names import (
 from kube32_sim.apis.core.pod.validation import formatting
 from kube32_sim.apis.core.pod.validation.update import validate_annotation_changes
 from kube32_sim.apis.ip_validation import get_ip_warnings, is_dual_stack, validate_ip
-from kube32_sim.apis.validation import record_unique, validate_format, validate_immutable, validate_required
+from kube32_sim.apis.validation import (
+    record_unique,
+    validate_format,
+    validate_immutable,
+    validate_optional_enum,
+    validate_required,
+)
 
 _SYSTEM_CONDITIONS = ("PodScheduled", "Ready", "Initialized")
 _EPHEMERAL_STATUSES = "ephemeralContainerStatuses"
@@ -271,7 +276,6 @@ def _validate_resource_health(resources: Sequence[JsonObject], path: str) -> lis
     for index, resource in enumerate(resources):
         health = resource.get("health", "")
         identifier = resource.get("resourceID", "")
-        if health not in _HEALTH_STATES:
-            errors.append(not_supported(f"{path}[{index}].health", health, _HEALTH_STATES))
+        errors += validate_optional_enum(health, _HEALTH_STATES, f"{path}[{index}].health")
         errors += record_unique(identifier, seen, f"{path}[{index}].resourceID")
     return errors

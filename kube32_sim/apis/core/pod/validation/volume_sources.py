@@ -10,7 +10,7 @@ from kube32_sim.apimachinery.errors import FieldError, invalid_value, not_suppor
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.names import count_utf8_bytes, format_range_error, validate_dns1123_label
 from kube32_sim.apis.core.pod.validation.mounts import validate_descending_path, validate_no_backsteps
-from kube32_sim.apis.validation import validate_format, validate_optional_enum
+from kube32_sim.apis.validation import validate_optional, validate_optional_enum, validate_required
 
 Validator = Callable[[JsonObject, str], list[FieldError]]
 
@@ -209,12 +209,10 @@ def _validate_azure_disk(source: JsonObject, path: str) -> list[FieldError]:
 
 
 def _validate_storage_os(source: JsonObject, path: str) -> list[FieldError]:
-    errors: list[FieldError] = []
-    for field in ("volumeName", "volumeNamespace"):
-        if value := source.get(field):
-            errors += validate_format(value, validate_dns1123_label, f"{path}.{field}")
-        elif field == "volumeName":
-            errors.append(required(f"{path}.{field}"))
+    errors = validate_required(source.get("volumeName"), validate_dns1123_label, f"{path}.volumeName")
+    errors += validate_optional(
+        source.get("volumeNamespace") or None, validate_dns1123_label, f"{path}.volumeNamespace"
+    )
     return errors + _validate_secret_name(source, path)
 
 

@@ -1,6 +1,7 @@
 """Validate pod volumes. Sources shared with PersistentVolumes are in `volume_sources`."""
 
 from collections.abc import Callable, Sequence
+from functools import partial
 
 from kube32_sim.apimachinery.errors import FieldError, duplicate, forbidden_field, invalid_value, required
 from kube32_sim.apimachinery.leniency import SD_SOURCE
@@ -14,7 +15,7 @@ from kube32_sim.apis.core.pod.validation.mounts import validate_file_path
 from kube32_sim.apis.core.pod.validation.volume_sources import SOURCE_VALIDATORS, validate_portal_length
 from kube32_sim.apis.core.volume.sources import PATH_OVERRIDES, validate_driver_name
 from kube32_sim.apis.core.volume.validation import validate_claim
-from kube32_sim.apis.validation import validate_enum, validate_format, validate_required
+from kube32_sim.apis.validation import validate_enum, validate_format, validate_required, validate_token_expiration
 
 VOLUME_FIELDS = ("metadata.annotations", "metadata.labels", "metadata.name", "metadata.namespace", "metadata.uid")
 _INVALID_MODE_MSG = "must be a number between 0 and 0777 (octal), both inclusive"
@@ -117,13 +118,9 @@ def _validate_file_path(text: str, path: str) -> list[FieldError]:
     return validate_file_path(text, path) if text else [required(path)]
 
 
-def _validate_secret(source: JsonObject, path: str) -> list[FieldError]:
-    errors = [] if source.get("secretName") else [required(f"{path}.secretName")]
-    return errors + _validate_file_mode(source, "defaultMode", path) + _validate_key_to_path_items(source, path)
-
-
-def _validate_config_map(source: JsonObject, path: str) -> list[FieldError]:
-    errors = [] if source.get("name") else [required(f"{path}.name")]
+def _validate_object_volume(name_field: str, source: JsonObject, path: str) -> list[FieldError]:
+    """Validate a Secret or ConfigMap volume."""
+    errors = [] if source.get(name_field) else [required(f"{path}.{name_field}")]
     return errors + _validate_file_mode(source, "defaultMode", path) + _validate_key_to_path_items(source, path)
 
 
@@ -187,13 +184,7 @@ def _validate_unique_path(target: str, reported_value: str, seen: set[str], path
 
 def _validate_token_projection(source: JsonObject, subpath: str, path: str) -> list[FieldError]:
     seconds = source.get("expirationSeconds", 0)
-    errors: list[FieldError] = []
-    if seconds < 600:
-        reason = "may not specify a duration less than 10 minutes"
-        errors.append(invalid_value(f"{subpath}.expirationSeconds", seconds, reason))
-    if seconds > 1 << 32:
-        reason = "may not specify a duration larger than 2^32 seconds"
-        errors.append(invalid_value(f"{subpath}.expirationSeconds", seconds, reason))
+    errors = validate_format(seconds, validate_token_expiration, f"{subpath}.expirationSeconds")
     return errors + _validate_file_path(source.get("path", ""), f"{path}.path")
 
 
@@ -239,8 +230,8 @@ def _validate_image(source: JsonObject, path: str) -> list[FieldError]:
 _VALIDATORS: dict[str, Callable[[JsonObject, str], list[FieldError]]] = {
     **SOURCE_VALIDATORS,
     "emptyDir": _validate_empty_dir,
-    "secret": _validate_secret,
-    "configMap": _validate_config_map,
+    "secret": partial(_validate_object_volume, "secretName"),
+    "configMap": partial(_validate_object_volume, "name"),
     "downwardAPI": _validate_downward_api,
     "projected": _validate_projected_volume,
     "csi": _validate_csi,
