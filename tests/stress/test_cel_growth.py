@@ -5,7 +5,8 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.apis.cel.environment import CompileError, Environment, EvaluationError
+from kube32_sim.apis.cel.environment import Environment
+from kube32_sim.apis.cel.messages import CompileError, EvaluationError
 from tests.support.capped import run_capped
 
 pytestmark = pytest.mark.skipif(sys.platform == "win32", reason="needs a cap on CPU time")

@@ -219,7 +219,7 @@ class ExpressionCompiler:
             return Expression(source, kind, None, message)
         from kube32_sim.apis.cel.environment import Program
 
-        program = Program(get_runtime_environment() if patch else environment, literals.evaluated, kind)
+        program = Program(get_runtime_environment() if patch else environment, literals.evaluated)
         return Expression(source, kind, program, "")
 
     def _get_checker(self, literals: Mapping[str, CelType], authorizer: bool) -> Environment:

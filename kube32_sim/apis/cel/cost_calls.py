@@ -107,8 +107,8 @@ def _estimate_parsing_cost_with_size(overload: str, target: Operand | None, args
     return CallCost(args[0].size_or_unknown.scale(TRAVERSAL_FACTOR), args[0].size_or_unknown)
 
 
-def _estimate_parsing_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost | None:
-    """Estimate the cost of parsing a string argument. Return None for a call without arguments."""
+def _estimate_argument_scan_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost | None:
+    """Estimate the cost of reading a string argument once. Return None for a call without arguments."""
     return CallCost(args[0].size_or_unknown.scale(TRAVERSAL_FACTOR)) if args else None
 
 
@@ -227,7 +227,7 @@ _COST_BY_FUNCTION: dict[str, CostFunction] = {
         ("isSorted", "sum", "max", "min", "indexOf", "lastIndexOf"), _restrict_to_methods(_estimate_scan_cost)
     ),
     **dict.fromkeys(
-        ("ip", "isIP", "cidr", "isCIDR", "quantity", "isQuantity", "semver", "isSemver"), _estimate_parsing_cost
+        ("ip", "isIP", "cidr", "isCIDR", "quantity", "isQuantity", "semver", "isSemver"), _estimate_argument_scan_cost
     ),
     "ip.isCanonical": _estimate_canonical_ip_check_cost,
     "url": _estimate_parsing_cost_with_size,
@@ -265,10 +265,6 @@ def _estimate_quote_cost(overload: str, target: Operand | None, args: list[Opera
     return CallCost(size.scale(TRAVERSAL_FACTOR), Range(size.min + 2 & MAX_UINT64, size.max * 2 + 2 & MAX_UINT64))
 
 
-def _estimate_affix_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
-    return CallCost(args[0].size_or_unknown.scale(TRAVERSAL_FACTOR))
-
-
 def _estimate_in_list_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
     return CallCost(args[1].size_or_unknown)
 
@@ -293,8 +289,8 @@ _COST_BY_OVERLOAD: dict[str, CostFunction] = {
     "string_to_bytes": _estimate_to_bytes_cost,
     "bytes_to_string": _estimate_to_string_cost,
     "strings_quote": _estimate_quote_cost,
-    "starts_with_string": _estimate_affix_cost,
-    "ends_with_string": _estimate_affix_cost,
+    "starts_with_string": _estimate_argument_scan_cost,
+    "ends_with_string": _estimate_argument_scan_cost,
     "in_list": _estimate_in_list_cost,
     "matches_string": _restrict_to_methods(_estimate_matches_cost),
     "contains_string": _restrict_to_methods(_estimate_contains_cost),

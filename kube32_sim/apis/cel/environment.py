@@ -11,7 +11,7 @@ The CEL library's parser limits nesting to 32 levels instead of upstream's 250, 
 a level.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from typing import Any
 
 from kube32_sim.apimachinery.util.offload import report_work
@@ -19,15 +19,10 @@ from kube32_sim.apis.cel import interpreter, library
 from kube32_sim.apis.cel.budget import EvaluationBudget
 from kube32_sim.apis.cel.descriptors import collect_object_types
 from kube32_sim.apis.cel.literal_checks import check_literals, check_no_quoted_fields, needs_literal_check
-from kube32_sim.apis.cel.messages import CompileError, EvaluationError, translate_compile_error
+from kube32_sim.apis.cel.messages import CompileError, translate_compile_error
 from kube32_sim.apis.cel.tree import SyntaxTree, decode
 from kube32_sim.apis.cel.type_growth import check_type_growth, needs_growth_check
 from kube32_sim.apis.cel.types import CelType, parse_type
-from kube32_sim.apis.cel.values import (
-    OptionalValue,
-)
-
-__all__ = ["CompileError", "Environment", "EvaluationError", "OptionalValue", "Program"]
 
 _MAX_CODE_POINTS = 100_000
 _WORK_PER_EXPRESSION, _WORK_PER_CODE_POINT = 1000, 20  # estimated compile time, in `report_work` units
@@ -52,37 +47,23 @@ class Environment:
         """Return a new environment with additional variables."""
         return Environment({**self.variables, **variables}, typed=self.typed, bindings=self.bindings)
 
-    def compile(self, expression: str, *, returns: Sequence[CelType] = ()) -> Program:
-        """Type-check an expression and return a program that evaluates it.
-
-        Args:
-            expression: The CEL source.
-            returns: The allowed result types, in addition to `dyn`. If empty, any type is allowed.
-
-        Raises:
-            CompileError: The expression is invalid or has the wrong result type.
-        """
-        kind = self.check(expression)
-        if returns and kind.name != "dyn" and kind not in returns:
-            raise CompileError(_format_wrong_type_message(returns))
-        return Program(self, expression, kind)
+    def compile(self, expression: str) -> Program:
+        """Type-check an expression and return a program that evaluates it, or raise `CompileError`."""
+        self.check(expression)
+        return Program(self, expression)
 
     def check(self, expression: str) -> CelType:
         """Return the result type of an expression, or raise `CompileError`."""
-        return self._get_result_type(self.compile_checked(expression))
+        compiled = self._compile(expression)
+        if needs_literal_check(expression):
+            check_literals(decode(compiled.serialize()), expression)
+        return self._get_result_type(compiled)
 
     def _get_result_type(self, checked: library.Expression) -> CelType:
         try:
             return parse_type(str(checked.return_type()), self._object_types)
         except RuntimeError as error:  # The checker accepts a map whose keys are maps or lists, but cannot report it.
             raise CompileError(translate_compile_error(str(error))) from None
-
-    def compile_checked(self, expression: str) -> library.Expression:
-        """Return the CEL library's type-checked expression, or raise `CompileError`."""
-        compiled = self._compile(expression)
-        if needs_literal_check(expression):
-            check_literals(decode(compiled.serialize()), expression)
-        return compiled
 
     def compile_to_tree(self, expression: str) -> tuple[CelType, SyntaxTree]:
         """Return the result type and the checked syntax tree of an expression, or raise `CompileError`."""
@@ -119,11 +100,10 @@ class Environment:
 class Program:
     """A type-checked CEL expression that can be evaluated. The `type` attribute is its result type."""
 
-    __slots__ = ("_environment", "_root", "source", "type")
+    __slots__ = ("_environment", "_root", "source")
 
-    def __init__(self, environment: Environment, source: str, kind: CelType) -> None:
+    def __init__(self, environment: Environment, source: str) -> None:
         self.source = source
-        self.type = kind
         self._environment = environment
         self._root: interpreter.Evaluator | None = None
 
@@ -132,10 +112,3 @@ class Program:
         if self._root is None:
             self._root = self._environment.compile_for_runtime(self.source)
         return interpreter.evaluate(self._root, variables, budget or EvaluationBudget())
-
-
-def _format_wrong_type_message(returns: Sequence[CelType]) -> str:
-    names = [kind.format_name() for kind in returns]
-    if len(names) == 1:
-        return f"must evaluate to {names[0]}"
-    return f"must evaluate to one of [{' '.join(names)}]"

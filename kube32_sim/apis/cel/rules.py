@@ -25,15 +25,10 @@ from kube32_sim.apis.apiextensions.structural.correlation import CorrelatedObjec
 from kube32_sim.apis.cel.budget import OUT_OF_BUDGET_MSG, EvaluationBudget
 from kube32_sim.apis.cel.conversion import to_cel_value
 from kube32_sim.apis.cel.cost_sizes import build_sized_type
-from kube32_sim.apis.cel.environment import (
-    CompileError,
-    Environment,
-    EvaluationError,
-    OptionalValue,
-    Program,
-)
-from kube32_sim.apis.cel.messages import CostLimitError
+from kube32_sim.apis.cel.environment import Environment, Program
+from kube32_sim.apis.cel.messages import CompileError, CostLimitError, EvaluationError
 from kube32_sim.apis.cel.types import DYN, build_optional_type
+from kube32_sim.apis.cel.values import OptionalValue
 
 # Rules were type-checked when the CRD was stored. Declaring `self` as `dyn` here lets CRDs share compiled programs.
 _DEFAULT_ENV = Environment({"self": DYN, "oldSelf": DYN}, typed=True)
@@ -154,9 +149,6 @@ class SchemaRules:
     @cached_property
     def _root(self) -> RuleNode | None:
         return build_rule_node(self._schema, self._schema)
-
-    def __bool__(self) -> bool:
-        return has_rules(self._schema)
 
     def validate(
         self,

@@ -7,9 +7,10 @@ from typing import Any
 import orjson
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.cel.environment import CompileError, Environment, EvaluationError, Program
+from kube32_sim.apis.cel.environment import Environment, Program
 from kube32_sim.apis.cel.functions.quantities import parse_quantity
 from kube32_sim.apis.cel.functions.semvers import parse_semver
+from kube32_sim.apis.cel.messages import CompileError, EvaluationError
 from kube32_sim.apis.cel.types import BOOL, DYN, STRING, build_map_type, build_object_type
 from kube32_sim.apis.cel.values import MapOfMaps, get_type_name
 

@@ -13,7 +13,8 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.validation.formatting import format_rule
 from kube32_sim.apis.cel.cost import estimate_cost
 from kube32_sim.apis.cel.cost_sizes import Cardinality, CostBudget, SizedType, build_sized_type
-from kube32_sim.apis.cel.environment import CompileError, Environment
+from kube32_sim.apis.cel.environment import Environment
+from kube32_sim.apis.cel.messages import CompileError
 from kube32_sim.apis.cel.rules import validate_value
 from kube32_sim.apis.cel.schema_types import to_cel_type
 from kube32_sim.apis.cel.types import BOOL, STRING, build_optional_type

@@ -9,7 +9,7 @@ from kube32_sim.apimachinery.util.hosts import Address
 from kube32_sim.apimachinery.util.integers import parse_clamped
 from kube32_sim.apis.cel.functions.declarations import CIDR, IP, Overload, declare_function, declare_method
 from kube32_sim.apis.cel.values import OpaqueValue
-from kube32_sim.apis.ip_validation import is_link_local_multicast
+from kube32_sim.apis.ip_validation import Network, is_link_local_multicast
 from kube32_sim.apis.string_formats import can_parse
 
 _PREFIX_LENGTH_RE = re.compile(r"0|[1-9][0-9]{0,2}")
@@ -120,32 +120,24 @@ def _new_cidr(text: str) -> OpaqueValue:
     return OpaqueValue(CIDR, f"{address}/{length}")
 
 
-def _split_cidr(value: OpaqueValue) -> tuple[Address, int]:
-    host, _, length = value.text.partition("/")
-    return ipaddress.ip_address(host), int(length)
-
-
-def _to_network(address: Address, length: int) -> ipaddress.IPv4Network | ipaddress.IPv6Network:
-    return ipaddress.ip_network((int(address), length) if address.version == 4 else (address, length), strict=False)
+def _to_network(value: OpaqueValue) -> Network:
+    return ipaddress.ip_network(value.text, strict=False)
 
 
 def _contains_ip(value: OpaqueValue, other: OpaqueValue | str) -> bool:
     address = ipaddress.ip_address(_new_ip(other).text if isinstance(other, str) else other.text)
-    return address in _to_network(*_split_cidr(value))
+    return address in _to_network(value)
 
 
 def _contains_cidr(value: OpaqueValue, other: OpaqueValue | str) -> bool:
     """Return whether the network `other` lies entirely within the network `value`."""
-    address, length = _split_cidr(value)
-    inner, inner_length = _split_cidr(_new_cidr(other) if isinstance(other, str) else other)
-    if address.version != inner.version:
-        return False
-    return inner in _to_network(address, length) and length <= inner_length
+    outer = _to_network(value)
+    inner = _to_network(_new_cidr(other) if isinstance(other, str) else other)
+    return inner.network_address in outer and outer.prefixlen <= inner.prefixlen
 
 
 def _mask_cidr(value: OpaqueValue) -> OpaqueValue:
-    address, length = _split_cidr(value)
-    return OpaqueValue(CIDR, f"{_to_network(address, length).network_address}/{length}")
+    return OpaqueValue(CIDR, str(_to_network(value)))
 
 
 def _is_global_unicast(address: Address) -> bool:
@@ -180,7 +172,7 @@ OVERLOADS: list[Overload] = [
     declare_method("containsIP", "cidr_contains_ip_ip", (CIDR, IP), "bool", _contains_ip),
     declare_method("containsCIDR", "cidr_contains_cidr_string", (CIDR, "string"), "bool", _contains_cidr),
     declare_method("containsCIDR", "cidr_contains_cidr", (CIDR, CIDR), "bool", _contains_cidr),
-    declare_method("ip", "cidr_ip", (CIDR,), IP, lambda value: OpaqueValue(IP, str(_split_cidr(value)[0]))),
-    declare_method("prefixLength", "cidr_prefix_length", (CIDR,), "int", lambda value: _split_cidr(value)[1]),
+    declare_method("ip", "cidr_ip", (CIDR,), IP, lambda value: OpaqueValue(IP, value.text.partition("/")[0])),
+    declare_method("prefixLength", "cidr_prefix_length", (CIDR,), "int", lambda value: _to_network(value).prefixlen),
     declare_method("masked", "cidr_masked", (CIDR,), CIDR, _mask_cidr),
 ]

@@ -1,6 +1,7 @@
 """The Kubernetes `format` CEL library, as in `!format.dns1123Label().validate(self.name).hasValue()`."""
 
 from collections.abc import Callable
+from functools import partial
 
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apis.cel.functions.declarations import FORMAT, Overload, declare_function, declare_method
@@ -50,13 +51,9 @@ def _find_format(name: str) -> OptionalValue:
     return OptionalValue(True, OpaqueValue(FORMAT, name)) if name in VALIDATORS else NONE
 
 
-def _build_format_getter(name: str) -> Callable[[], OpaqueValue]:
-    return lambda: OpaqueValue(FORMAT, name)
-
-
 OVERLOADS: list[Overload] = [
     *(
-        declare_function(f"format.{name}", f"format.{name}", (), FORMAT, _build_format_getter(name))
+        declare_function(f"format.{name}", f"format.{name}", (), FORMAT, partial(OpaqueValue, FORMAT, name))
         for name in VALIDATORS
     ),
     declare_method("validate", "format-validate", (FORMAT, "string"), "optional_type<list<string>>", _validate),

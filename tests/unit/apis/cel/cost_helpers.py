@@ -6,7 +6,7 @@ from typing import Any
 from kube32_sim.apis.cel.cost import estimate_cost
 from kube32_sim.apis.cel.cost_sizes import Range, SizedType, build_sized_type
 from kube32_sim.apis.cel.environment import Environment
-from kube32_sim.apis.cel.tree import SyntaxTree, decode
+from kube32_sim.apis.cel.tree import SyntaxTree
 from kube32_sim.apis.cel.types import (
     AUTHORIZER,
     BOOL,
@@ -40,7 +40,7 @@ def compile_tree(expression: str, schema: dict[str, Any] | None = None) -> Synta
     """Compile an expression to a tree. `self` has the schema's type, or `dyn` if there is no schema."""
     kind = _cel_type(sized_type(schema)) if schema else DYN
     environment = Environment({"self": kind, "oldSelf": kind, "authorizer": AUTHORIZER})
-    return decode(environment.compile_checked(expression).serialize())
+    return environment.compile_to_tree(expression)[1]
 
 
 def estimate_expression(expression: str, schema: dict[str, Any] | None = None) -> Range:

@@ -7,8 +7,9 @@ import pytest
 
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes, Decision, SubjectRules
 from kube32_sim.apimachinery.users import User
-from kube32_sim.apis.cel.environment import CompileError, Environment, EvaluationError
+from kube32_sim.apis.cel.environment import Environment
 from kube32_sim.apis.cel.functions.authorizer import AuthorizerValue
+from kube32_sim.apis.cel.messages import CompileError, EvaluationError
 from kube32_sim.apis.cel.types import (
     AUTHORIZER,
     BOOL,
@@ -150,14 +151,6 @@ def test_optional_values_can_be_nested_in_other_values(expression: str) -> None:
 )
 def test_supported_optional_expressions_evaluate(expression: str, value: Any) -> None:
     assert _DYN.compile(expression).evaluate({"x": {"a": {"b": 2}}}) == value
-
-
-def test_compile_enforces_return_type() -> None:
-    assert _DYN.compile("x", returns=(BOOL,)).type == DYN
-    with pytest.raises(CompileError, match=r"^must evaluate to bool$"):
-        _DYN.compile("1", returns=(BOOL,))
-    with pytest.raises(CompileError, match=r"^must evaluate to one of \[string list\(string\)\]$"):
-        _DYN.compile("1", returns=(STRING, LIST_STRING))
 
 
 @pytest.mark.parametrize(

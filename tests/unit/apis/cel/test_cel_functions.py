@@ -4,9 +4,10 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.apis.cel.environment import Environment, EvaluationError, OptionalValue
+from kube32_sim.apis.cel.environment import Environment
+from kube32_sim.apis.cel.messages import EvaluationError
 from kube32_sim.apis.cel.types import DYN, build_optional_type
-from kube32_sim.apis.cel.values import Duration
+from kube32_sim.apis.cel.values import Duration, OptionalValue
 
 _X: dict[str, Any] = {"list": [3, 1, 2], "mixed": [1, "a"], "objects": [{"a": 1}], "nothing": None}
 _ENVIRONMENT = Environment({"x": DYN, "maybe": build_optional_type(DYN), "none": build_optional_type(DYN)})

@@ -6,7 +6,7 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.cel.budget import OUT_OF_BUDGET_MSG
-from kube32_sim.apis.cel.rules import SchemaRules
+from kube32_sim.apis.cel.rules import SchemaRules, has_rules
 from tests.support.crds import object_schema
 
 
@@ -33,10 +33,10 @@ _INT, _STRING = {"type": "integer"}, {"type": "string"}
 _FAILS = "Invalid value: failed rule: "
 
 
-def test_schema_rules_are_truthy_only_if_rules_exist() -> None:
-    assert not SchemaRules(object_schema(a={"type": "array", "items": _STRING}))
-    assert SchemaRules({"type": "object", "additionalProperties": {**_STRING, **_rules("true")}})
-    assert SchemaRules({"type": "array", "items": {"type": "string", "allOf": [_rules("true")]}})
+def test_has_rules_finds_nested_rules() -> None:
+    assert not has_rules(object_schema(a={"type": "array", "items": _STRING}))
+    assert has_rules({"type": "object", "additionalProperties": {**_STRING, **_rules("true")}})
+    assert has_rules({"type": "array", "items": {"type": "string", "allOf": [_rules("true")]}})
     assert _validate(SchemaRules({"type": "object"}), {}) == []
 
 

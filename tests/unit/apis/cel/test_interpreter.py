@@ -11,7 +11,8 @@ from cel_expr_python import cel
 
 from kube32_sim.apis.cel import library
 from kube32_sim.apis.cel.descriptors import new_pool
-from kube32_sim.apis.cel.environment import Environment, EvaluationError
+from kube32_sim.apis.cel.environment import Environment
+from kube32_sim.apis.cel.messages import EvaluationError
 from tests.unit.apis.cel.expression_generator import generate_expression
 
 

@@ -6,8 +6,8 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apis.cel.budget import OUT_OF_BUDGET_MSG, EvaluationBudget
-from kube32_sim.apis.cel.environment import Environment, EvaluationError
-from kube32_sim.apis.cel.messages import LIMIT_EXCEEDED
+from kube32_sim.apis.cel.environment import Environment
+from kube32_sim.apis.cel.messages import LIMIT_EXCEEDED, EvaluationError
 from kube32_sim.apis.cel.types import DYN
 from tests.support import policies
 
