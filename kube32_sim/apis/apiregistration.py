@@ -3,6 +3,7 @@
 import base64
 
 from kube32_sim.apimachinery.errors import FieldError, format_go_value, invalid_value, not_supported, required
+from kube32_sim.apimachinery.meta import get_conditions
 from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
@@ -55,15 +56,6 @@ def _validate_local_service(bundle: str, insecure: bool) -> list[FieldError]:
     return errors
 
 
-def validate_api_service_status(status: JsonObject) -> list[FieldError]:
-    supported = ("True", "False", "Unknown")
-    return [
-        not_supported(f"status.conditions[{index}].status", condition.get("status", ""), supported)
-        for index, condition in enumerate(status.get("conditions") or ())
-        if condition.get("status") not in supported
-    ]
-
-
 _LOCAL_CONDITION = {
     "type": "Available",
     "status": "True",
@@ -101,7 +93,12 @@ class ApiServiceStrategy(ConditionalUpdateStrategy):
         return validate_api_service(obj)
 
     def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
-        return validate_api_service_status(obj.get("status") or {})
+        supported = ("True", "False", "Unknown")
+        return [
+            not_supported(f"status.conditions[{index}].status", condition.get("status", ""), supported)
+            for index, condition in enumerate(get_conditions(obj))
+            if condition.get("status") not in supported
+        ]
 
 
 STRATEGIES: dict[tuple[str, str], Strategy] = {

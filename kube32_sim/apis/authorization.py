@@ -2,6 +2,7 @@
 
 from kube32_sim.apimachinery.errors import FieldError, invalid_value, required
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.validation.formatting import to_go_struct
 from kube32_sim.apis.validation import validate_requirement
 
 _SYSTEM_METADATA_FIELDS = frozenset(("uid", "creationTimestamp", "deletionTimestamp", "selfLink", "managedFields"))
@@ -33,14 +34,8 @@ def validate_local_access_review(obj: JsonObject) -> list[FieldError]:
         errors.append(invalid_value(field_path, resource.get("namespace", ""), "must match metadata.namespace"))
     if non_resource is not None:
         reason = "disallowed on this kind of request"
-        errors.append(
-            invalid_value("spec.nonResourceAttributes", _format_non_resource_attributes(non_resource), reason)
-        )
+        errors.append(invalid_value("spec.nonResourceAttributes", to_go_struct(non_resource, "Path Verb"), reason))
     return errors
-
-
-def _format_non_resource_attributes(attributes: JsonObject) -> JsonObject:
-    return {"Path": attributes.get("path", ""), "Verb": attributes.get("verb", "")}
 
 
 def _validate_attributes(spec: JsonObject) -> list[FieldError]:
@@ -48,7 +43,7 @@ def _validate_attributes(spec: JsonObject) -> list[FieldError]:
     non_resource = spec.get("nonResourceAttributes")
     if resource is not None and non_resource is not None:
         reason = "cannot be specified in combination with resourceAttributes"
-        return [invalid_value("spec.nonResourceAttributes", _format_non_resource_attributes(non_resource), reason)]
+        return [invalid_value("spec.nonResourceAttributes", to_go_struct(non_resource, "Path Verb"), reason)]
     if resource is None and non_resource is None:
         reason = "exactly one of nonResourceAttributes or resourceAttributes must be specified"
         return [invalid_value("spec.resourceAttributes", None, reason)]
