@@ -39,8 +39,8 @@ class Subresource:
     """A subresource and the kind of object that it serves. An empty group or version means the parent's."""
 
     name: str
-    verbs: tuple[str, ...]
-    kind: str
+    verbs: tuple[str, ...] = ("get", "patch", "update")
+    kind: str = ""
     group: str = ""
     version: str = ""
 

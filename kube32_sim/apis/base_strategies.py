@@ -66,9 +66,3 @@ class ConditionalUpdateStrategy(SpecStrategy):
     """Strategy for a kind that requires a resourceVersion in a PUT."""
 
     allow_unconditional_update = False
-
-
-class CreateOnUpdateStrategy(SpecStrategy):
-    """Strategy for a kind whose objects can be created with a PUT."""
-
-    allow_create_on_update = True

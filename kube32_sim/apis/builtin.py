@@ -20,21 +20,9 @@ from kube32_sim.apis.strategies import get_strategy
 schema.register(kube32_definitions)
 schema.register(webhook_reviews.build_definitions)
 
-READ_WRITE = ("get", "patch", "update")
 CREATE = ("create",)
 CONNECT = ("create", "get")
 PROXY = ("create", "delete", "get", "patch", "update")
-
-
-@dataclass(frozen=True, slots=True)
-class _SubresourceDefinition:
-    """Compact definition of a subresource. An empty `kind` means the kind of the parent resource."""
-
-    name: str
-    verbs: tuple[str, ...] = READ_WRITE
-    kind: str = ""
-    group: str = ""
-    version: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,7 +37,7 @@ class _KindDefinition:
     short_names: str = ""
     category: str = ""
     namespaced: bool = True
-    subresources: tuple[_SubresourceDefinition, ...] = ()
+    subresources: tuple[Subresource, ...] = ()
     fields: str = ""
     indexed_fields: tuple[str, ...] = ()
     tracks_generation: bool = False
@@ -67,8 +55,8 @@ class _GroupVersion:
     kinds: tuple[_KindDefinition, ...]
 
 
-_STATUS = (_SubresourceDefinition("status"),)
-_SCALE = (_SubresourceDefinition("scale", READ_WRITE, "Scale", "autoscaling", "v1"), *_STATUS)
+_STATUS = (Subresource("status"),)
+_SCALE = (Subresource("scale", kind="Scale", group="autoscaling", version="v1"), *_STATUS)
 _NO_DELETE_COLLECTION_VERBS = ("create", "delete", "get", "list", "patch", "update", "watch")
 _NO_WATCH_VERBS = ("create", "delete", "get", "list", "patch", "update")
 _OBJECT_REFERENCE_FIELDS = ("kind", "namespace", "name", "uid", "apiVersion", "resourceVersion", "fieldPath")
@@ -83,16 +71,16 @@ _POD_FIELDS = (
     "status.phase status.podIP status.podIPs status.nominatedNodeName"
 )
 _POD_SUBRESOURCES = (
-    _SubresourceDefinition("attach", CONNECT, "PodAttachOptions"),
-    _SubresourceDefinition("binding", CREATE, "Binding"),
-    _SubresourceDefinition("ephemeralcontainers"),
-    _SubresourceDefinition("eviction", CREATE, "Eviction", "policy", "v1"),
-    _SubresourceDefinition("exec", CONNECT, "PodExecOptions"),
-    _SubresourceDefinition("log", ("get",)),
-    _SubresourceDefinition("portforward", CONNECT, "PodPortForwardOptions"),
-    _SubresourceDefinition("proxy", PROXY, "PodProxyOptions"),
-    _SubresourceDefinition("resize"),
-    _SubresourceDefinition("status"),
+    Subresource("attach", CONNECT, "PodAttachOptions"),
+    Subresource("binding", CREATE, "Binding"),
+    Subresource("ephemeralcontainers"),
+    Subresource("eviction", CREATE, "Eviction", "policy", "v1"),
+    Subresource("exec", CONNECT, "PodExecOptions"),
+    Subresource("log", ("get",)),
+    Subresource("portforward", CONNECT, "PodPortForwardOptions"),
+    Subresource("proxy", PROXY, "PodProxyOptions"),
+    Subresource("resize"),
+    Subresource("status"),
 )
 
 _CORE = (
@@ -106,7 +94,7 @@ _CORE = (
         "Namespace",
         "ns",
         namespaced=False,
-        subresources=(_SubresourceDefinition("finalize", ("update",)), *_STATUS),
+        subresources=(Subresource("finalize", ("update",)), *_STATUS),
         fields="status.phase",
         verbs=_NO_DELETE_COLLECTION_VERBS,
     ),
@@ -114,7 +102,7 @@ _CORE = (
         "Node",
         "no",
         namespaced=False,
-        subresources=(_SubresourceDefinition("proxy", PROXY, "NodeProxyOptions"), *_STATUS),
+        subresources=(Subresource("proxy", PROXY, "NodeProxyOptions"), *_STATUS),
         fields="spec.unschedulable",
     ),
     _KindDefinition("PersistentVolume", "pv", namespaced=False, subresources=_STATUS),
@@ -138,13 +126,13 @@ _CORE = (
         "Service",
         "svc",
         "all",
-        subresources=(_SubresourceDefinition("proxy", PROXY, "ServiceProxyOptions"), *_STATUS),
+        subresources=(Subresource("proxy", PROXY, "ServiceProxyOptions"), *_STATUS),
         fields="spec.clusterIP spec.type",
     ),
     _KindDefinition(
         "ServiceAccount",
         "sa",
-        subresources=(_SubresourceDefinition("token", CREATE, "TokenRequest", "authentication.k8s.io", "v1"),),
+        subresources=(Subresource("token", CREATE, "TokenRequest", "authentication.k8s.io", "v1"),),
     ),
 )
 
@@ -208,7 +196,7 @@ _RBAC = (
 
 _HPA = _KindDefinition("HorizontalPodAutoscaler", "hpa", "all", subresources=_STATUS)
 _EVENTS_V1_EVENT = _KindDefinition("Event", "ev", fields=_EVENTS_V1_FIELDS, storage_group="")
-_CSR_SUBRESOURCES = (_SubresourceDefinition("approval"), _SubresourceDefinition("status"))
+_CSR_SUBRESOURCES = (Subresource("approval"), Subresource("status"))
 _FLOW_CONTROL = (
     _KindDefinition("FlowSchema", namespaced=False, subresources=_STATUS, tracks_generation=True),
     _KindDefinition("PriorityLevelConfiguration", namespaced=False, subresources=_STATUS, tracks_generation=True),
@@ -217,12 +205,10 @@ _KUBE32 = (
     _KindDefinition(
         "Checkpoint",
         "ckpt",
-        subresources=(_SubresourceDefinition("data", ("get", "update")), *_STATUS),
+        subresources=(Subresource("data", ("get", "update")), *_STATUS),
         tracks_generation=True,
     ),
-    _KindDefinition(
-        "Device", "dev", subresources=(_SubresourceDefinition("activate", CREATE), *_STATUS), tracks_generation=True
-    ),
+    _KindDefinition("Device", "dev", subresources=(Subresource("activate", CREATE), *_STATUS), tracks_generation=True),
     _KindDefinition("FirmwareRollout", "fwr", namespaced=False, subresources=_STATUS, tracks_generation=True),
 )
 _KUBE32_ENDPOINTS = {"images": ("get",), "firmware": ("deletecollection", "get", "list", "update")}
@@ -231,7 +217,7 @@ _SIM = (
     _KindDefinition(
         "Clock",
         namespaced=False,
-        subresources=(_SubresourceDefinition("advance", CREATE, "ClockAdvance"),),
+        subresources=(Subresource("advance", CREATE, "ClockAdvance"),),
         verbs=("get", "list"),
         is_stored=False,
     ),
@@ -350,9 +336,8 @@ def _build_resource_type(version: _GroupVersion, kind: _KindDefinition) -> Resou
         short_names=tuple(kind.short_names.split()),
         categories=tuple(kind.category.split()),
         verbs=kind.verbs,
-        subresources=tuple(
-            Subresource(s.name, s.verbs, s.kind or kind.kind, s.group, s.version) for s in kind.subresources
-        ),
+        # A subresource that names no kind serves the kind of its parent.
+        subresources=tuple(replace(s, kind=s.kind or kind.kind) for s in kind.subresources),
         group_resource=(group, plural) if kind.is_stored else ("", ""),
         fields=tuple(kind.fields.split()),
         indexed_fields=kind.indexed_fields,

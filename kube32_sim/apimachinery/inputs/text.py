@@ -4,8 +4,8 @@ import os
 import sys
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
+from io import Reader
 from pathlib import Path
-from typing import Protocol
 
 from kube32_sim.apimachinery.util.special_files import read_chunks_with_timeout
 
@@ -17,12 +17,6 @@ _CHUNK_BYTES = 1 << 20
 
 class InputError(ValueError):
     """A file is unreadable, too large or malformed. The caller adds the file's name to the message."""
-
-
-class Readable(Protocol):
-    """A buffered stream, which returns fewer bytes than requested only at its end."""
-
-    def read(self, size: int, /) -> bytes: ...
 
 
 def read_text(file: str | Path, *, may_time_out: bool = False) -> str:
@@ -46,7 +40,7 @@ def read_bytes(file: str | Path, *, may_time_out: bool = False) -> bytes:
 
 
 @contextmanager
-def open_input(file: str | Path) -> Iterator[Readable]:
+def open_input(file: str | Path) -> Iterator[Reader[bytes]]:
     """Open a file, or standard input for the string `-`. An OSError in the block becomes an InputError."""
     with _convert_os_errors():
         if file != STDIN:
@@ -66,7 +60,7 @@ def _convert_os_errors() -> Iterator[None]:
         raise InputError(getattr(error, "strerror", None) or str(error)) from None
 
 
-def read_chunks(stream: Readable) -> Iterator[bytes]:
+def read_chunks(stream: Reader[bytes]) -> Iterator[bytes]:
     """Yield the content of a stream, without reading again after its end, which would block on a terminal."""
     while len(chunk := stream.read(_CHUNK_BYTES)) == _CHUNK_BYTES:
         yield chunk
@@ -103,7 +97,7 @@ def decode_text(data: bytes) -> str:
     return "".join(decode_chunks([data]))
 
 
-def decode_stream(stream: Readable) -> str:
+def decode_stream(stream: Reader[bytes]) -> str:
     """Like `read_text`, but for a file that is already open."""
     return "".join(decode_chunks(limit_size(read_chunks(stream))))
 

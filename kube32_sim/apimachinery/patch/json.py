@@ -111,7 +111,8 @@ def get_member(container: Any, name: str) -> Any:
     return container[_parse_index(name, len(container))]
 
 
-def _insert_member(container: Any, name: str, value: Any) -> None:
+def _insert_at_path(draft: _CopyOnWriteDocument, operation: Mapping[str, Any], value: Any) -> None:
+    container, name = draft.find_parent(_get_pointer(operation, "path"), write=True)
     if isinstance(container, dict):
         container[name] = value
     elif name == "-":
@@ -130,8 +131,7 @@ def _get_pointer(operation: Mapping[str, Any], name: str) -> str:
 
 
 def _add(draft: _CopyOnWriteDocument, operation: Mapping[str, Any]) -> None:
-    container, name = draft.find_parent(_get_pointer(operation, "path"), write=True)
-    _insert_member(container, name, operation.get("value"))
+    _insert_at_path(draft, operation, operation.get("value"))
 
 
 def _pop(draft: _CopyOnWriteDocument, path: str) -> Any:
@@ -161,8 +161,7 @@ def _replace(draft: _CopyOnWriteDocument, operation: Mapping[str, Any]) -> None:
 
 def _move(draft: _CopyOnWriteDocument, operation: Mapping[str, Any]) -> None:
     value = _pop(draft, _get_pointer(operation, "from"))
-    container, name = draft.find_parent(_get_pointer(operation, "path"), write=True)
-    _insert_member(container, name, value)
+    _insert_at_path(draft, operation, value)
 
 
 def _copy(draft: _CopyOnWriteDocument, operation: Mapping[str, Any]) -> None:
@@ -179,8 +178,7 @@ def _copy(draft: _CopyOnWriteDocument, operation: Mapping[str, Any]) -> None:
             f"{draft.copied_bytes}, exceeding the limit {MAX_COPY_BYTES}"
         )
     value = orjson.loads(encoded)
-    container, name = draft.find_parent(_get_pointer(operation, "path"), write=True)
-    _insert_member(container, name, value)
+    _insert_at_path(draft, operation, value)
 
 
 def _test(draft: _CopyOnWriteDocument, operation: Mapping[str, Any]) -> None:

@@ -10,6 +10,7 @@ from functools import lru_cache, partial
 from typing import Literal, NamedTuple
 
 from kube32_sim.apimachinery.errors import ApiError, not_acceptable, unsupported_media_type
+from kube32_sim.apimachinery.groupkinds import get_internal_type_name
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.util.caches import memoize_short_strings
 
@@ -298,8 +299,7 @@ def _get_internal_type_name(resource_type: ResourceType) -> str:
     """Return the name of the internal Go type, such as `core.Pod`."""
     if resource_type.unstructured:
         return "unstructured.Unstructured"
-    group = "core" if resource_type.group in ("", "events.k8s.io") else resource_type.group.partition(".")[0]
-    return f"{group}.{resource_type.kind}"
+    return get_internal_type_name(resource_type.group, resource_type.kind)
 
 
 _BODY_ENCODINGS = {"": "json", JSON: "json", YAML: "yaml", PROTOBUF: "protobuf"}

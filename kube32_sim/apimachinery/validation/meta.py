@@ -109,7 +109,7 @@ def validate_template_metadata(metadata: JsonObject, path: str) -> list[FieldErr
 def _validate_name_and_namespace(
     metadata: JsonObject, namespaced: bool, validate_name: Callable[..., list[str]], path: str
 ) -> list[FieldError]:
-    errors = _validate_generate_name(metadata, validate_name, path)
+    errors = validate_generate_name(metadata, validate_name, path)
     name = metadata.get("name")
     if name:
         if reasons := validate_name(name, prefix=False):
@@ -288,16 +288,16 @@ def validate_metadata_update(
     names = validate_finalizer_names(finalizers, resource_type, f"{path}.finalizers")
     target = f"{resource_type.plural}/{subresource}" if subresource else resource_type.plural
     uses_table = resource_type.custom is None and resource_type.group != "events.k8s.io"
-    errors = _validate_generate_name(new, validate_path_segment, path) + create_errors + update_errors
+    errors = validate_generate_name(new, validate_path_segment, path) + create_errors + update_errors
     for validation in _UPDATE_PASSES.get(target, ("update",)) if uses_table else ("update",):
         if validation == "create":
-            errors += _validate_generate_name(new, resource_type.strategy.validate_name, path) + create_errors + names
+            errors += validate_generate_name(new, resource_type.strategy.validate_name, path) + create_errors + names
         else:
             errors += update_errors + names
     return errors
 
 
-def _validate_generate_name(
+def validate_generate_name(
     metadata: JsonObject, validate_name: Callable[..., list[str]], path: str
 ) -> list[FieldError]:
     if not (prefix := metadata.get("generateName")):

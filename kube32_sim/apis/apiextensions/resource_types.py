@@ -206,7 +206,6 @@ class CustomResourceStrategy(Strategy):
 
 
 VERBS = ("delete", "deletecollection", "get", "list", "patch", "create", "update", "watch")
-_SUBRESOURCE_VERBS = ("get", "patch", "update")
 
 
 def build_resource_types(crd: JsonObject, custom_type: CrdState) -> list[ResourceType]:
@@ -239,9 +238,9 @@ def _build_resource_type(
     kind = names["kind"]
     subresources = []
     if version.has_status:
-        subresources.append(Subresource("status", _SUBRESOURCE_VERBS, kind))
+        subresources.append(Subresource("status", kind=kind))
     if version.scale is not None:
-        subresources.append(Subresource("scale", _SUBRESOURCE_VERBS, "Scale", "autoscaling", "v1"))
+        subresources.append(Subresource("scale", kind="Scale", group="autoscaling", version="v1"))
     return ResourceType(
         group=group,
         version=entry["name"],

@@ -58,7 +58,7 @@ class CustomVersion:
         self, custom_type: CrdState, spec: JsonObject, version: JsonObject, stored: CustomVersion | None
     ) -> None:
         self.type = custom_type
-        self._raw: JsonObject = (version.get("schema") or {}).get("openAPIV3Schema") or {}
+        self.openapi_schema: JsonObject = (version.get("schema") or {}).get("openAPIV3Schema") or {}
         self._preserve_unknown = bool(spec.get("preserveUnknownFields"))
         self.uses_webhook = (spec.get("conversion") or {}).get("strategy") == "Webhook"
         if self.uses_webhook:
@@ -66,8 +66,8 @@ class CustomVersion:
         self._stored = stored
         self._kind: str = spec["names"]["kind"]
         self.api_version = f"{spec['group']}/{version['name']}"
-        self.matches_storage_schema = stored is None or is_json_equal(stored._raw, self._raw)
-        self.schema: StructuralSchema = StructuralSchema(self._raw)
+        self.matches_storage_schema = stored is None or is_json_equal(stored.openapi_schema, self.openapi_schema)
+        self.schema: StructuralSchema = StructuralSchema(self.openapi_schema)
         if stored is not None and self.matches_storage_schema:
             self.schema = stored.schema
         subresources = version.get("subresources") or {}
@@ -80,22 +80,17 @@ class CustomVersion:
         )
         self.deprecation = _build_deprecation_warning(version, spec)
 
-    @property
-    def openapi_schema(self) -> JsonObject:
-        """The version's `openAPIV3Schema`. Do not modify it."""
-        return self._raw
-
     @cached_property
     def rules(self) -> SchemaRules | None:
         """The schema's CEL rules, or None if it has none."""
-        if b'"x-kubernetes-validations":' not in orjson.dumps(self._raw):
+        if b'"x-kubernetes-validations":' not in orjson.dumps(self.openapi_schema):
             return None
         from kube32_sim.apis.cel.rules import SchemaRules
 
-        return SchemaRules(self._raw)
+        return SchemaRules(self.openapi_schema)
 
     def get_shape(self) -> Shape:
-        return self.schema.get_shape()
+        return self.schema.shape
 
     def get_sibling(self, api_version: str) -> CustomVersion | None:
         return self.type.versions.get(api_version)
@@ -123,7 +118,7 @@ class CustomVersion:
         if self._stored is not None and not self.matches_storage_schema:
             return self._stored.migrate(obj)
         # A create discards the status, including its default.
-        lacks_default = "status" not in obj and "default" in self._raw.get("properties", {}).get("status", {})
+        lacks_default = "status" not in obj and "default" in self.openapi_schema.get("properties", {}).get("status", {})
         encoded = orjson.dumps(obj)
         # Server-side apply keeps nulls, and validation accepts them in fields without a type.
         if lacks_default or b":null" in encoded or may_have_whole_floats(encoded):

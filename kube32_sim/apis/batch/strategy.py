@@ -15,7 +15,6 @@ from kube32_sim.apis.core.pod.validation.warnings import get_pod_template_warnin
 class JobStrategy(WorkloadStrategy):
     """Strategy for Jobs. The UID and name must be set before `prepare_create`, which generates the selector."""
 
-    immutable_selector = False
     orphans_by_default = True
     orphan_warning = (
         "child pods are preserved by default when jobs are deleted; set propagationPolicy=Background to remove them or "

@@ -5,7 +5,7 @@ import base64
 from kube32_sim.apimachinery.errors import FieldError
 from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.base_strategies import CreateOnUpdateStrategy, SpecStrategy
+from kube32_sim.apis.base_strategies import SpecStrategy
 from kube32_sim.apis.core import config_validation, quota_validation
 from kube32_sim.apis.validation import validate_immutable
 
@@ -50,8 +50,10 @@ class SecretStrategy(Strategy):
         return config_validation.get_secret_warnings(obj)
 
 
-class LimitRangeStrategy(CreateOnUpdateStrategy):
+class LimitRangeStrategy(SpecStrategy):
     """Write strategy for LimitRange objects."""
+
+    allow_create_on_update = True
 
     def set_spec_defaults(self, obj: JsonObject, spec: JsonObject) -> None:
         for limit in spec.get("limits") or ():

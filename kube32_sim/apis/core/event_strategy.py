@@ -8,13 +8,13 @@ from typing import Any
 from kube32_sim.apimachinery.errors import FieldError, invalid_value, required
 from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.validation.meta import IMMUTABLE_MSG
+from kube32_sim.apimachinery.validation.meta import IMMUTABLE_MSG, validate_generate_name
 from kube32_sim.apimachinery.validation.names import (
     validate_dns1123_subdomain,
     validate_path_segment,
     validate_qualified_name,
 )
-from kube32_sim.apis.validation import validate_format
+from kube32_sim.apis.validation import validate_format, validate_optional_subdomain
 
 _UNSET_MSG = "needs to be unset"
 _MISMATCH_MSG = "does not match event.namespace"
@@ -125,13 +125,8 @@ def _validate_max_length(key: str, value: str, length: int) -> list[FieldError]:
 
 def _validate_subdomain_name(metadata: JsonObject) -> list[FieldError]:
     """Validate that the name is a DNS subdomain, which events.k8s.io requires but core/v1 does not."""
-    prefix = metadata.get("generateName") or ""
-    name = metadata.get("name", "")
-    errors = [
-        invalid_value("metadata.generateName", prefix, reason)
-        for reason in (validate_dns1123_subdomain(prefix, prefix=True) if prefix else ())
-    ]
-    return errors + validate_format(name, validate_dns1123_subdomain, "metadata.name") if name else errors
+    errors = validate_generate_name(metadata, validate_dns1123_subdomain, "metadata")
+    return errors + validate_optional_subdomain(metadata.get("name"), "metadata.name")
 
 
 def _validate_strict_event(event: JsonObject) -> list[FieldError]:

@@ -13,6 +13,7 @@ from kube32_sim.apimachinery.quantity import NANO, Quantity, add, from_nanos, pa
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.core.pod.requests import get_resized_resources
 from kube32_sim.apis.core.pod.resources import ResourceList, compute_pod_requests_and_limits
+from kube32_sim.apis.core.pod.state import iter_pod_affinity_terms
 from kube32_sim.apis.core.quota_validation import COMPUTE_RESOURCES
 from kube32_sim.apis.default_classes import get_storage_class
 from kube32_sim.apis.resource.pod_claims import MAX_DEVICES_PER_CLAIM, list_alternatives
@@ -290,11 +291,5 @@ def _iter_pod_scopes(pod: JsonObject) -> Iterator[tuple[str, str]]:
 
 def _has_cross_namespace_affinity(affinity: JsonObject) -> bool:
     """Return whether any pod affinity or anti-affinity term has `namespaces` or a `namespaceSelector`."""
-    for kind in ("podAffinity", "podAntiAffinity"):
-        rules = affinity.get(kind) or {}
-        terms = list(rules.get("requiredDuringSchedulingIgnoredDuringExecution") or ())
-        preferred = rules.get("preferredDuringSchedulingIgnoredDuringExecution") or ()
-        terms += [weighted.get("podAffinityTerm") or {} for weighted in preferred]
-        if any(term.get("namespaces") or term.get("namespaceSelector") is not None for term in terms):
-            return True
-    return False
+    terms = iter_pod_affinity_terms(affinity)
+    return any(term.get("namespaces") or term.get("namespaceSelector") is not None for term in terms)

@@ -95,13 +95,11 @@ def generate_names(metadata: JsonObject, taken: set[str]) -> Iterator[str]:
 
     The names are derived deterministically from the name and UID in the Service's `metadata`.
     """
-    number = 0
-    while True:
+    for number in count():
         name = f"{metadata['name']}-{_generate_suffix(metadata['uid'], number)}"
         if name not in taken:
             taken.add(name)
             yield name
-        number += 1
 
 
 def _generate_suffix(uid: str, number: int) -> str:

@@ -155,18 +155,14 @@ def is_serving(pod: JsonObject) -> bool:
     return pod.get("status", {}).get("phase") == "Running" and is_ready(pod)
 
 
-def _build_hostname_field(service: JsonObject, pod: JsonObject) -> dict[str, str]:
-    spec = pod["spec"]
-    if spec.get("hostname") and spec.get("subdomain") == service["metadata"]["name"]:
-        return {"hostname": spec["hostname"]}
-    return {}
-
-
 def _build_common_fields(service: JsonObject, pod: JsonObject) -> JsonObject:
     """Return the fields that Endpoints addresses and EndpointSlice endpoints share."""
-    common: JsonObject = dict(_build_hostname_field(service, pod))
-    if pod["spec"].get("nodeName"):
-        common["nodeName"] = pod["spec"]["nodeName"]
+    spec = pod["spec"]
+    common: JsonObject = {}
+    if spec.get("hostname") and spec.get("subdomain") == service["metadata"]["name"]:
+        common["hostname"] = spec["hostname"]
+    if spec.get("nodeName"):
+        common["nodeName"] = spec["nodeName"]
     metadata = pod["metadata"]
     common["targetRef"] = {
         "kind": "Pod",

@@ -1,6 +1,7 @@
 """Table columns for role bindings, CSRs, admission configuration, flow control and APIServices."""
 
 from collections.abc import Sequence
+from functools import partial
 
 from kube32_sim.apimachinery.meta import find_condition, get_name
 from kube32_sim.apimachinery.tables import Cell, format_human_duration
@@ -69,14 +70,9 @@ def _format_param_kind(spec: JsonObject) -> str:
     return "<unset>" if kind is None else f"{kind.get('apiVersion', '')}/{kind.get('kind', '')}"
 
 
-def _build_validating_policy_cells(obj: JsonObject) -> Sequence[Cell]:
+def _build_policy_cells(counted_field: str, obj: JsonObject) -> Sequence[Cell]:
     spec = get_nested_map(obj, "spec")
-    return get_name(obj), len(spec.get("validations") or ()), _format_param_kind(spec), build_age_cell(obj)
-
-
-def _build_mutating_policy_cells(obj: JsonObject) -> Sequence[Cell]:
-    spec = get_nested_map(obj, "spec")
-    return get_name(obj), len(spec.get("mutations") or ()), _format_param_kind(spec), build_age_cell(obj)
+    return get_name(obj), len(spec.get(counted_field) or ()), _format_param_kind(spec), build_age_cell(obj)
 
 
 def _format_param_ref(spec: JsonObject) -> str:
@@ -183,14 +179,14 @@ COLUMNS = {
     (ADMISSION_GROUP, "MutatingWebhookConfiguration"): _WEBHOOKS_COLUMNS,
     (ADMISSION_GROUP, "ValidatingWebhookConfiguration"): _WEBHOOKS_COLUMNS,
     (ADMISSION_GROUP, "ValidatingAdmissionPolicy"): build_columns(
-        _build_validating_policy_cells,
+        partial(_build_policy_cells, "validations"),
         NAME,
         build_integer_column("Validations", "The number of validations."),
         _PARAM_KIND,
         AGE,
     ),
     (ADMISSION_GROUP, "MutatingAdmissionPolicy"): build_columns(
-        _build_mutating_policy_cells,
+        partial(_build_policy_cells, "mutations"),
         NAME,
         build_integer_column("Mutations", "The number of mutations."),
         _PARAM_KIND,

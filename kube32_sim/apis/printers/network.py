@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.tables import Cell
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.hosts import format_url_host
 from kube32_sim.apis.default_classes import DEFAULT_INGRESS_CLASS_KEYS, is_default
 from kube32_sim.apis.printers.helpers import (
     AGE,
@@ -58,16 +59,12 @@ def _build_service_cells(obj: JsonObject) -> Sequence[Cell]:
     )
 
 
-def _format_host_port(address: str, port: int) -> str:
-    return f"[{address}]:{port}" if ":" in address else f"{address}:{port}"
-
-
 def _list_subset_addresses(subset: JsonObject) -> list[str]:
     addresses = [address.get("ip", "") for address in subset.get("addresses") or ()]
     ports = subset.get("ports")
     if not ports:
         return addresses
-    return [_format_host_port(address, port.get("port", 0)) for port in ports for address in addresses]
+    return [f"{format_url_host(address)}:{port.get('port', 0)}" for port in ports for address in addresses]
 
 
 def _build_endpoints_cells(obj: JsonObject) -> Sequence[Cell]:

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from kube32_sim.apimachinery.meta import get_controller_of, get_name
+from kube32_sim.apimachinery.meta import get_controller_of, get_name, is_condition_true
 from kube32_sim.apimachinery.tables import Age, Cell, Columns, format_human_duration, to_epoch_seconds
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_terminating
@@ -22,7 +22,6 @@ from kube32_sim.apis.printers.helpers import (
     format_labels,
     format_selector,
     format_selector_or_none,
-    get_condition_status,
     get_int_or_zero,
     get_nested_map,
 )
@@ -94,8 +93,7 @@ def _build_daemon_set_cells(obj: JsonObject) -> Sequence[Cell]:
 
 
 def _format_job_status(obj: JsonObject) -> str:
-    conditions = get_nested_map(obj, "status").get("conditions") or ()
-    active = {kind for kind in _JOB_CONDITIONS if get_condition_status(conditions, kind) == "True"}
+    active = {kind for kind in _JOB_CONDITIONS if is_condition_true(obj, kind)}
     if is_terminating(obj) and not active & {"Complete", "Failed"}:
         return "Terminating"
     return next((kind for kind in _JOB_CONDITIONS if kind in active), "Running")

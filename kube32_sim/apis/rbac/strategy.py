@@ -1,5 +1,7 @@
 """Write strategies for roles and role bindings."""
 
+from collections.abc import Callable
+
 from kube32_sim.apimachinery.errors import FieldError
 from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
@@ -9,22 +11,25 @@ from kube32_sim.apis.rbac import GROUP, escalation, validation
 
 class _RbacStrategy(Strategy):
     allow_create_on_update = True
+    check_escalation: Callable[[JsonObject, JsonObject | None, WriteContext, str], None]
     validate_name = staticmethod(validate_path_segment)
 
     def __init__(self, *, namespaced: bool) -> None:
         self.namespaced = namespaced
 
+    def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:
+        super().prepare_create(obj, context)
+        self.check_escalation(obj, None, context, context.resource_type.plural)
+
+    def prepare_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
+        super().prepare_update(obj, old, context)
+        self.check_escalation(obj, old, context, context.resource_type.plural)
+
 
 class RoleStrategy(_RbacStrategy):
     """Write strategy for Roles and ClusterRoles."""
 
-    def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:
-        super().prepare_create(obj, context)
-        escalation.check_role(obj, None, context, context.resource_type.plural)
-
-    def prepare_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
-        super().prepare_update(obj, old, context)
-        escalation.check_role(obj, old, context, context.resource_type.plural)
+    check_escalation = staticmethod(escalation.check_role)
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return validation.validate_rules(obj, self.namespaced) + validation.validate_aggregation(obj)
@@ -33,13 +38,7 @@ class RoleStrategy(_RbacStrategy):
 class RoleBindingStrategy(_RbacStrategy):
     """Write strategy for RoleBindings and ClusterRoleBindings."""
 
-    def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:
-        super().prepare_create(obj, context)
-        escalation.check_binding(obj, None, context, context.resource_type.plural)
-
-    def prepare_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
-        super().prepare_update(obj, old, context)
-        escalation.check_binding(obj, old, context, context.resource_type.plural)
+    check_escalation = staticmethod(escalation.check_binding)
 
     def set_defaults(self, obj: JsonObject) -> None:
         reference = obj.setdefault("roleRef", {})

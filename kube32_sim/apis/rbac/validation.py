@@ -1,10 +1,13 @@
 """Validate RBAC objects with upstream's rules, error order and messages."""
 
+from functools import partial
+
 from kube32_sim.apimachinery.errors import FieldError, invalid_value, not_supported, required
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apis.rbac import GROUP
 from kube32_sim.apis.validation import (
+    validate_each,
     validate_label_selector,
     validate_optional_enum,
     validate_optional_subdomain,
@@ -13,13 +16,10 @@ from kube32_sim.apis.validation import (
 
 
 def validate_rules(obj: JsonObject, namespaced: bool) -> list[FieldError]:
-    errors: list[FieldError] = []
-    for index, rule in enumerate(obj.get("rules") or ()):
-        errors += _validate_rule(rule, namespaced, f"rules[{index}]")
-    return errors
+    return validate_each(obj.get("rules"), partial(_validate_rule, namespaced=namespaced), "rules")
 
 
-def _validate_rule(rule: JsonObject, namespaced: bool, path: str) -> list[FieldError]:
+def _validate_rule(rule: JsonObject, path: str, *, namespaced: bool) -> list[FieldError]:
     errors: list[FieldError] = []
     if not rule.get("verbs"):
         errors.append(required(f"{path}.verbs", "verbs must contain at least one value"))

@@ -9,6 +9,7 @@ from typing import Any
 
 from kube32_sim.apimachinery.errors import ApiError, bad_request
 from kube32_sim.apimachinery.redaction import REDACTED, SENSITIVE_KINDS
+from kube32_sim.apimachinery.serializer.decode import build_undecodable_body_error
 from kube32_sim.apimachinery.serializer.jsontext import encode_within_limits
 from kube32_sim.apimachinery.serializer.protobuf.decoder import read_object
 from kube32_sim.apimachinery.serializer.protobuf.encoder import write
@@ -40,9 +41,7 @@ def decode(data: bytes, expected: tuple[str, str] = ("", "")) -> tuple[str, str,
     except (DecodeError, ValueError, RecursionError) as error:
         if not kind:
             raise _build_unrecognized_error(data, "", _format_error(error)) from None
-        version = api_version.rpartition("/")[2]
-        reason = f'{kind} in version "{version}" cannot be handled as a {expected[1] or kind}: {_format_error(error)}'
-        raise bad_request(reason) from None
+        raise build_undecodable_body_error(kind, api_version, expected[1] or kind, _format_error(error)) from None
 
 
 def _format_error(error: Exception) -> str:

@@ -4,13 +4,13 @@ The result contains every field that was on the wire. The JSON decoder runs afte
 """
 
 import math
-from base64 import b64encode
 from collections.abc import Callable
 from typing import Any
 
 import orjson
 
 from kube32_sim.apimachinery.mock_defenses.unmocked import UNIX_EPOCH, datetime, timedelta
+from kube32_sim.apimachinery.serializer.decode.scalars import encode_base64
 from kube32_sim.apimachinery.serializer.jsontext import MAX_VALUES
 from kube32_sim.apimachinery.serializer.protobuf.envelope import PREFIX, unwrap
 from kube32_sim.apimachinery.serializer.protobuf.messages import (
@@ -108,10 +108,6 @@ def _read_double(value: float) -> float | int:
     return int(value) if value.is_integer() and abs(value) < 2**53 else value
 
 
-def _read_base64(value: bytes) -> str:
-    return b64encode(value).decode()
-
-
 def _to_datetime(value: Any) -> datetime | None:
     """Convert a protobuf time message to a datetime. Return None if it is empty (Go's zero time)."""
     if not value.ListFields():
@@ -179,7 +175,7 @@ def _read_schema_or_strings(value: Any) -> Any:
 
 _readers: dict[str, Reader] = {
     "bool": _read_unchanged,
-    "bytes": _read_base64,
+    "bytes": encode_base64,
     "double": _read_double,
     "int32": _read_unchanged,
     "int64": _read_unchanged,

@@ -37,8 +37,6 @@ from kube32_sim.apis.apiextensions.structural.validation import (
 from kube32_sim.apis.apiextensions.structural.values import deep_copy
 from kube32_sim.apis.apiextensions.structural.visitor import SchemaVisitor, build_visitor
 
-__all__ = ["StructuralSchema"]
-
 
 class StructuralSchema:
     """A CRD version's openAPIV3Schema, compiled lazily. The schema is never modified."""
@@ -128,9 +126,10 @@ class StructuralSchema:
         result = validate_value(schema, obj) if old is None else validate_object(schema, obj, old)
         return [violation.to_field_error(path) for violation in result.violations.values()]
 
-    def get_shape(self) -> Shape:
-        """Return the object's shape for field ownership tracking."""
-        return self._shape
+    @cached_property
+    def shape(self) -> Shape:
+        """The object's shape for field ownership tracking."""
+        return build_object_shape(self._schema)
 
     @cached_property
     def _pruner(self) -> Pruner:
@@ -174,10 +173,6 @@ class StructuralSchema:
     @cached_property
     def _unique_list_visitor(self) -> SchemaVisitor | None:
         return build_visitor(self._schema, is_set_or_map)
-
-    @cached_property
-    def _shape(self) -> Shape:
-        return build_object_shape(self._schema)
 
 
 def _copy_unpruned(obj: JsonObject) -> JsonObject:

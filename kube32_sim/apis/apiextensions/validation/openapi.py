@@ -7,6 +7,7 @@ from kube32_sim.apimachinery.errors import FieldError, forbidden_field, invalid_
 from kube32_sim.apimachinery.schema import EMBEDDED, PRESERVE_UNKNOWN_FIELDS, RULES
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.field_paths import normalize_field_path
+from kube32_sim.apis.apiextensions.structural.pruning import META_FIELDS
 from kube32_sim.apis.apiextensions.validation.nodes import (
     COMBINATORS,
     LIST_TYPE,
@@ -190,7 +191,6 @@ def _validate_field_path(schema: JsonObject, text: str, path: str) -> list[Field
 
 
 TYPES = ("array", "boolean", "integer", "number", "object", "string")
-_META_FIELDS = ("metadata", "kind", "apiVersion")
 _EXTENSIONS = frozenset((PRESERVE_UNKNOWN_FIELDS, RULES, LIST_TYPE, MAP_KEYS, MAP_TYPE))
 _UNSUPPORTED = ("id", "additionalItems", "patternProperties", "definitions", "dependencies", "$ref")
 _UNCONVERTIBLE = ("id", "$schema", "$ref", "patternProperties", "dependencies", "additionalItems", "definitions")
@@ -314,7 +314,7 @@ class OpenAPIValidator:
             if is_trivial(child):
                 continue
             child_position = inner
-            if has_meta and name in _META_FIELDS:
+            if has_meta and name in META_FIELDS:
                 forbidden = f"in top-level {name}" if position.is_root else inner.no_default
                 child_position = _SchemaPosition(forbidden, in_meta=True)
             self.visit(child, f"{path}.properties[{name}]", child_position, depth)

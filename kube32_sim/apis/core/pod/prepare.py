@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod import PREFERRED, REQUIRED
+from kube32_sim.apis.core.pod.state import iter_pod_affinity_terms
 from kube32_sim.apis.core.pod.validation.annotations import iter_app_armor_profiles
 
 
@@ -35,11 +35,7 @@ def _iter_label_key_requirements(pod: JsonObject) -> Iterator[tuple[JsonObject, 
     """
     spec = pod["spec"]
     labels = pod["metadata"].get("labels") or {}
-    terms = list(spec.get("topologySpreadConstraints") or ())
-    for kind in ("podAffinity", "podAntiAffinity"):
-        affinity = (spec.get("affinity") or {}).get(kind) or {}
-        terms += [weighted.get("podAffinityTerm") or {} for weighted in affinity.get(PREFERRED) or ()]
-        terms += affinity.get(REQUIRED) or ()
+    terms = [*(spec.get("topologySpreadConstraints") or ()), *iter_pod_affinity_terms(spec.get("affinity") or {})]
     for term in terms:
         added = _build_requirements(term.get("matchLabelKeys") or (), "In", labels)
         added += _build_requirements(term.get("mismatchLabelKeys") or (), "NotIn", labels)

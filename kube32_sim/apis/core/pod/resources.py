@@ -2,12 +2,9 @@
 
 from kube32_sim.apimachinery.quantity import Quantity, add, parse
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.validation.resources import aggregate_resources
+from kube32_sim.apis.core.pod.validation.resources import aggregate_resources, is_pod_level_resource
 
 ResourceList = dict[str, Quantity]
-
-
-_POD_LEVEL = ("cpu", "memory")  # Pod-level values of these and of huge pages override container totals.
 
 
 def compute_pod_requests_and_limits(spec: JsonObject) -> tuple[ResourceList, ResourceList]:
@@ -19,7 +16,7 @@ def compute_pod_total(spec: JsonObject, kind: str) -> ResourceList:
     """Return a pod's total "requests" or "limits", as selected by `kind`."""
     total = aggregate_resources(spec, kind)
     for name, text in ((spec.get("resources") or {}).get(kind) or {}).items():
-        if name in _POD_LEVEL or name.startswith("hugepages-"):
+        if is_pod_level_resource(name):  # The pod-level value overrides the total of the containers.
             total[name] = parse(text)
     for name, text in (spec.get("overhead") or {}).items():
         if kind == "requests" or (name in total and total[name].nanos):  # An unlimited resource stays unlimited.

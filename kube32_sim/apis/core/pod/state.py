@@ -4,6 +4,7 @@ from collections.abc import Iterator
 
 from kube32_sim.apimachinery.meta import get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod import PREFERRED, REQUIRED
 
 SYSTEM_CRITICAL_PRIORITY = 2_000_000_000
 SCHEDULER_NAMES = frozenset(("", "default-scheduler"))
@@ -87,6 +88,14 @@ def iter_all_containers(spec: JsonObject, path: str) -> Iterator[tuple[JsonObjec
     for field in ("initContainers", "containers", "ephemeralContainers"):
         for index, container in enumerate(spec.get(field) or ()):
             yield container, f"{path}.{field}[{index}]"
+
+
+def iter_pod_affinity_terms(affinity: JsonObject) -> Iterator[JsonObject]:
+    """Yield the preferred and required terms of both pod affinity and pod anti-affinity."""
+    for kind in ("podAffinity", "podAntiAffinity"):
+        if rules := affinity.get(kind):
+            yield from (weighted.get("podAffinityTerm") or {} for weighted in rules.get(PREFERRED) or ())
+            yield from rules.get(REQUIRED) or ()
 
 
 def get_claim_name(pod: JsonObject, volume: JsonObject) -> str:

@@ -8,8 +8,8 @@ from kube32_sim.apis.core.pod.defaults import set_volume_defaults
 from kube32_sim.apis.core.volume import validation
 
 
-class PersistentVolumeStrategy(SpecStrategy):
-    """Write strategy for PersistentVolume objects."""
+class _VolumeOrClaimStrategy(SpecStrategy):
+    """The defaults that PersistentVolumes and their claims share."""
 
     returns_deleted_object = True
 
@@ -17,13 +17,20 @@ class PersistentVolumeStrategy(SpecStrategy):
         self.set_defaults(obj)
 
     def set_spec_defaults(self, obj: JsonObject, spec: JsonObject) -> None:
-        if not spec.get("persistentVolumeReclaimPolicy"):
-            spec["persistentVolumeReclaimPolicy"] = "Retain"
         spec.setdefault("volumeMode", "Filesystem")
-        set_volume_defaults(spec)
         status = obj.setdefault("status", {})
         if not status.get("phase"):
             status["phase"] = "Pending"
+
+
+class PersistentVolumeStrategy(_VolumeOrClaimStrategy):
+    """Write strategy for PersistentVolume objects."""
+
+    def set_spec_defaults(self, obj: JsonObject, spec: JsonObject) -> None:
+        if not spec.get("persistentVolumeReclaimPolicy"):
+            spec["persistentVolumeReclaimPolicy"] = "Retain"
+        super().set_spec_defaults(obj, spec)
+        set_volume_defaults(spec)
 
     def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:
         obj["status"] = {"phase": "Pending", "lastPhaseTransitionTime": context.now}
@@ -53,19 +60,8 @@ def _with_default_phase(status: JsonObject) -> JsonObject:
     return {**status, "phase": status.get("phase") or "Pending"}
 
 
-class PersistentVolumeClaimStrategy(SpecStrategy):
+class PersistentVolumeClaimStrategy(_VolumeOrClaimStrategy):
     """Write strategy for PersistentVolumeClaim objects."""
-
-    returns_deleted_object = True
-
-    def set_status_defaults(self, obj: JsonObject) -> None:
-        self.set_defaults(obj)
-
-    def set_spec_defaults(self, obj: JsonObject, spec: JsonObject) -> None:
-        spec.setdefault("volumeMode", "Filesystem")
-        status = obj.setdefault("status", {})
-        if not status.get("phase"):
-            status["phase"] = "Pending"
 
     def reset_status(self, obj: JsonObject) -> None:
         obj["status"] = {"phase": "Pending"}

@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Sequence
+from functools import partial
 
 from kube32_sim.apimachinery.errors import (
     FieldError,
@@ -82,7 +83,7 @@ def validate_node_affinity(affinity: JsonObject, path: str) -> list[FieldError]:
     for index, term in enumerate(affinity.get(PREFERRED) or ()):
         item_path = f"{path}.{PREFERRED}[{index}]"
         errors += _validate_weight(term, item_path)
-        errors += _validate_node_term(term.get("preference") or {}, False, f"{item_path}.preference")
+        errors += _validate_node_term(term.get("preference") or {}, f"{item_path}.preference", check_values=False)
     return errors
 
 
@@ -90,10 +91,7 @@ def validate_node_selector(selector: JsonObject, path: str) -> list[FieldError]:
     terms = selector.get("nodeSelectorTerms")
     if not terms:
         return [required(f"{path}.nodeSelectorTerms", "must have at least one node selector term")]
-    errors: list[FieldError] = []
-    for index, term in enumerate(terms):
-        errors += _validate_node_term(term, True, f"{path}.nodeSelectorTerms[{index}]")
-    return errors
+    return validate_each(terms, partial(_validate_node_term, check_values=True), f"{path}.nodeSelectorTerms")
 
 
 def _validate_weight(term: JsonObject, path: str) -> list[FieldError]:
@@ -101,7 +99,7 @@ def _validate_weight(term: JsonObject, path: str) -> list[FieldError]:
     return [] if 1 <= weight <= 100 else [invalid_value(f"{path}.weight", weight, "must be in the range 1-100")]
 
 
-def _validate_node_term(term: JsonObject, check_values: bool, path: str) -> list[FieldError]:
+def _validate_node_term(term: JsonObject, path: str, *, check_values: bool) -> list[FieldError]:
     errors: list[FieldError] = []
     for index, requirement in enumerate(term.get("matchExpressions") or ()):
         item_path = f"{path}.matchExpressions[{index}]"

@@ -89,7 +89,7 @@ def test_shapes_follow_list_types_and_map_types() -> None:
         "properties": {"set": SET, "map": keyed("k"), "list": {"type": "array", "items": STRING}, "atomic": atomic}
         | {"port": {"x-kubernetes-int-or-string": True}, "open": {"type": "object", **PRESERVE}},
     }
-    shape = StructuralSchema(object_schema(spec=spec)).get_shape()
+    shape = StructuralSchema(object_schema(spec=spec)).shape
     inner = shape.get_child("spec")
     assert inner is not None
     assert inner.kind == shapes.MAP
@@ -110,11 +110,11 @@ def test_shapes_follow_list_types_and_map_types() -> None:
 
 
 def test_unknown_fields_are_free_form_and_embedded_metadata_is_typed() -> None:
-    assert StructuralSchema({}).get_shape() is shapes.get_schemaless_resource_shape()
-    preserving = StructuralSchema({"type": "object", **PRESERVE}).get_shape()
+    assert StructuralSchema({}).shape is shapes.get_schemaless_resource_shape()
+    preserving = StructuralSchema({"type": "object", **PRESERVE}).shape
     assert preserving.get_child("anything") is shapes.FREE_SHAPE
     schema = object_schema(list={"type": "array", "items": {**EMBEDDED, **PRESERVE}})
-    lists = StructuralSchema(schema).get_shape().get_child("list")
+    lists = StructuralSchema(schema).shape.get_child("list")
     assert lists is not None
     assert lists.item is not None
     assert lists.item.get_child("metadata") is shapes.get_schemaless_resource_shape().get_child("metadata")
