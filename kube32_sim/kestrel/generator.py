@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from kube32_sim.kestrel.models import NODE, ZONE, Labels, Node, PodSpec, Term, build_request
+from kube32_sim.kestrel.specs import InvalidSpecError, require_int, require_str
 
 _UINT64_MASK = 2**64 - 1
 _SEED_MULTIPLIER = 2862933555777941757
@@ -22,10 +23,6 @@ _TOPOLOGIES = (
     ((), (NODE,)),  # at most one pod on a node
     ((ZONE,), ()),  # all pods in one zone
 )
-
-
-class InvalidParamsError(ValueError):
-    """The parameters of a bulk operation are invalid. The message names the field."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,19 +58,17 @@ def parse_pod_params(value: Any) -> PodParams:
     _validate_fields(value, {"count": 0, "seed": 0, "groups": 1, "cpu": 1, "mem": 1}, "priorities")
     priorities = value["priorities"]
     if type(priorities) is not list or not priorities or not all(type(priority) is int for priority in priorities):
-        raise InvalidParamsError("priorities: must be a non-empty list of integers")
+        raise InvalidSpecError("priorities: must be a non-empty list of integers")
     return PodParams(**{**value, "priorities": tuple(priorities)})
 
 
 def _validate_fields(value: Any, minimums: dict[str, int], *others: str) -> None:
     keys = ("prefix", *minimums, *others)
     if type(value) is not dict or value.keys() != set(keys):
-        raise InvalidParamsError(f"spec: must be an object with exactly the keys {', '.join(keys)}")
-    if type(value["prefix"]) is not str or not value["prefix"]:
-        raise InvalidParamsError("prefix: must be a non-empty string")
+        raise InvalidSpecError(f"spec: must be an object with exactly the keys {', '.join(keys)}")
+    require_str(value["prefix"], "prefix", allow_empty=False)
     for name, minimum in minimums.items():
-        if type(value[name]) is not int or value[name] < minimum:
-            raise InvalidParamsError(f"{name}: must be an integer of at least {minimum}")
+        require_int(value[name], name, minimum)
 
 
 def generate_nodes(params: NodeParams) -> Iterator[Node]:

@@ -6,7 +6,7 @@ from typing import Any
 from kube32_sim.kestrel import generator
 from kube32_sim.kestrel.bindings import Pod
 from kube32_sim.kestrel.cluster import Cluster
-from kube32_sim.kestrel.generator import InvalidParamsError, compute_fingerprint
+from kube32_sim.kestrel.generator import compute_fingerprint
 from kube32_sim.kestrel.specs import InvalidSpecError, parse_node, parse_pod
 
 ProgressCallback = Callable[[int], None]  # receives the number of steps completed since the last call
@@ -78,7 +78,7 @@ def _count_operation_steps(operation: Any) -> int:
                 return max(1, generator.parse_node_params(operation[1]).count)
             if operation[0] == "bulk_submit":
                 return max(1, generator.parse_pod_params(operation[1]).count)
-        except InvalidParamsError:
+        except InvalidSpecError:
             return 1
     return 1
 
@@ -159,7 +159,7 @@ class OperationRunner:
     def bulk_add_nodes(self, value: Any) -> int:
         try:
             params = generator.parse_node_params(value)
-        except InvalidParamsError as error:
+        except InvalidSpecError as error:
             raise InvalidOperationError(INVALID_ARGUMENTS, str(error)) from None
         if _has_name_conflict(params.prefix, params.count, self._cluster.table.nodes):
             raise OperationError(NODE_EXISTS)
@@ -172,7 +172,7 @@ class OperationRunner:
     def bulk_submit(self, value: Any) -> dict[str, Any]:
         try:
             params = generator.parse_pod_params(value)
-        except InvalidParamsError as error:
+        except InvalidSpecError as error:
             raise InvalidOperationError(INVALID_ARGUMENTS, str(error)) from None
         cluster = self._cluster
         if _has_name_conflict(params.prefix, params.count, cluster.pods):

@@ -17,14 +17,14 @@ _POD_KEYS = frozenset(("requests", "limits", "priority", "selector", "labels", "
 
 
 class InvalidSpecError(ValueError):
-    """A node or pod spec is invalid. The message names the field."""
+    """The spec of a node, pod or bulk operation is invalid. The message names the field."""
 
 
 def parse_node(name: str, spec: Any) -> Node:
     """Parse a node spec: `cpu` (millicores), `mem` (MiB), `zone`, and optional `labels` and `taints`."""
     fields = _require_object(spec, "spec", _NODE_KEYS, _NODE_REQUIRED)
-    capacity = (_require_int(fields["cpu"], "cpu", 1), _require_int(fields["mem"], "mem", 1))
-    zone = _require_str(fields["zone"], "zone", allow_empty=False)
+    capacity = (require_int(fields["cpu"], "cpu", 1), require_int(fields["mem"], "mem", 1))
+    zone = require_str(fields["zone"], "zone", allow_empty=False)
     labels = dict(_parse_labels(fields.get("labels", {}), "labels"))
     taints = _parse_list(fields.get("taints", []), "taints", _parse_taint)
     return Node(name, zone, labels, taints, capacity, capacity)
@@ -35,7 +35,7 @@ def parse_pod(spec: Any) -> PodSpec:
     fields = _require_object(spec, "spec", _POD_KEYS, ("requests",))
     amounts = _parse_requests(fields["requests"])
     _check_limits(fields, amounts)
-    priority = _require_int(fields["priority"], "priority", None) if "priority" in fields else 0
+    priority = require_int(fields["priority"], "priority", None) if "priority" in fields else 0
     selector = _parse_labels(fields.get("selector", {}), "selector")
     labels = _parse_labels(fields.get("labels", {}), "labels")
     tolerations = _parse_list(fields.get("tolerations", []), "tolerations", _parse_toleration)
@@ -53,21 +53,21 @@ def parse_pod(spec: Any) -> PodSpec:
 
 def _parse_requests(value: Any) -> Amounts:
     requests = _require_object(value, "requests", frozenset(("cpu", "mem")), ("cpu", "mem"))
-    return _require_int(requests["cpu"], "requests.cpu", 0), _require_int(requests["mem"], "requests.mem", 0)
+    return require_int(requests["cpu"], "requests.cpu", 0), require_int(requests["mem"], "requests.mem", 0)
 
 
 def _check_limits(fields: dict[str, Any], amounts: Amounts) -> None:
     limits = _require_object(fields.get("limits", {}), "limits", frozenset(("cpu", "mem")))
     for name, minimum in zip(("cpu", "mem"), amounts, strict=True):
-        if name in limits and _require_int(limits[name], f"limits.{name}", None) < minimum:
+        if name in limits and require_int(limits[name], f"limits.{name}", None) < minimum:
             raise InvalidSpecError(f"limits.{name}: must be at least requests.{name}")
 
 
 def _parse_taint(value: Any, path: str) -> Taint:
     fields = _require_object(value, path, frozenset(("key", "value", "effect")), ("key", "effect"))
     return Taint(
-        _require_str(fields["key"], f"{path}.key", allow_empty=False),
-        _require_str(fields.get("value", ""), f"{path}.value"),
+        require_str(fields["key"], f"{path}.key", allow_empty=False),
+        require_str(fields.get("value", ""), f"{path}.value"),
         _require_one_of(fields["effect"], f"{path}.effect", TAINT_EFFECTS),
     )
 
@@ -75,9 +75,9 @@ def _parse_taint(value: Any, path: str) -> Taint:
 def _parse_toleration(value: Any, path: str) -> Toleration:
     fields = _require_object(value, path, frozenset(("key", "operator", "value", "effect")))
     toleration = Toleration(
-        _require_str(fields.get("key", ""), f"{path}.key"),
+        require_str(fields.get("key", ""), f"{path}.key"),
         _require_one_of(fields.get("operator", "Equal"), f"{path}.operator", ("Equal", "Exists")),
-        _require_str(fields.get("value", ""), f"{path}.value"),
+        require_str(fields.get("value", ""), f"{path}.value"),
         _require_one_of(fields.get("effect", ""), f"{path}.effect", ("", *TAINT_EFFECTS)),
     )
     if toleration.operator == "Equal" and not toleration.key:
@@ -118,13 +118,13 @@ def _parse_labels(value: Any, field: str) -> Labels:
     return tuple(sorted(value.items()))
 
 
-def _require_int(value: Any, field: str, minimum: int | None) -> int:
+def require_int(value: Any, field: str, minimum: int | None) -> int:
     if type(value) is not int or (minimum is not None and value < minimum):
         raise InvalidSpecError(f"{field}: must be an integer{'' if minimum is None else f' of at least {minimum}'}")
     return value
 
 
-def _require_str(value: Any, field: str, *, allow_empty: bool = True) -> str:
+def require_str(value: Any, field: str, *, allow_empty: bool = True) -> str:
     if type(value) is not str or not (value or allow_empty):
         raise InvalidSpecError(f"{field}: must be a {'' if allow_empty else 'non-empty '}string")
     return value
