@@ -1,6 +1,6 @@
 """Column definitions and cell formatters that all table printers share."""
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from kube32_sim.apimachinery.meta import get_name
@@ -41,11 +41,6 @@ def get_nested_map(obj: Mapping[str, Any], *path: str) -> JsonObject:
     for name in path:
         value = value.get(name) or {}
     return value  # type: ignore[no-any-return]
-
-
-def get_condition_status(conditions: Iterable[JsonObject], kind: str) -> str:
-    """Return the status of the first condition of a type, or "" if there is none."""
-    return next((condition.get("status", "") for condition in conditions if condition.get("type") == kind), "")
 
 
 def format_containers_and_images(template: JsonObject) -> tuple[str, str]:

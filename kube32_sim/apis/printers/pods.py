@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from kube32_sim.apimachinery.meta import get_name
+from kube32_sim.apimachinery.meta import get_name, is_condition_true
 from kube32_sim.apimachinery.tables import Age, Cell, Columns
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_sidecar
@@ -15,7 +15,6 @@ from kube32_sim.apis.printers.helpers import (
     build_string_column,
     format_containers_and_images,
     format_labels,
-    get_condition_status,
     get_nested_map,
 )
 
@@ -76,7 +75,7 @@ def _summarize_init_containers(summary: _PodSummary, sidecars: _PodSummary, pod:
     return False
 
 
-def _summarize_containers(summary: _PodSummary, status: JsonObject) -> None:
+def _summarize_containers(summary: _PodSummary, pod: JsonObject) -> None:
     """Add the restarts, readiness and state of a pod's regular containers to `summary`.
 
     The reason comes from the first container that has terminated or has a waiting reason. "Completed" is replaced if
@@ -85,7 +84,7 @@ def _summarize_containers(summary: _PodSummary, status: JsonObject) -> None:
     """
     running = False
     failure = ""
-    for container in reversed(status.get("containerStatuses") or ()):
+    for container in reversed(get_nested_map(pod, "status").get("containerStatuses") or ()):
         summary.add_restarts(container)
         state = get_nested_map(container, "state")
         if waiting := get_nested_map(state, "waiting").get("reason"):
@@ -97,11 +96,7 @@ def _summarize_containers(summary: _PodSummary, status: JsonObject) -> None:
             running = True
             summary.ready += 1
     if summary.reason == "Completed" and (running or failure):
-        summary.reason = "Running" if running and _is_condition_true(status, "Ready") else failure or "NotReady"
-
-
-def _is_condition_true(status: JsonObject, kind: str) -> bool:
-    return get_condition_status(status.get("conditions") or (), kind) == "True"
+        summary.reason = "Running" if running and is_condition_true(pod, "Ready") else failure or "NotReady"
 
 
 def _is_gated(status: JsonObject) -> bool:
@@ -115,11 +110,11 @@ def _summarize_pod(pod: JsonObject) -> _PodSummary:
     summary = _PodSummary("SchedulingGated" if _is_gated(status) else status.get("reason") or phase)
     sidecars = _PodSummary("")
     initializing = bool(status.get("initContainerStatuses")) and _summarize_init_containers(summary, sidecars, pod)
-    if not initializing or _is_condition_true(status, "Initialized"):
+    if not initializing or is_condition_true(pod, "Initialized"):
         # After initialization, restarts of init containers count only if they are sidecars.
         summary.restarts = sidecars.restarts
         summary.last_restart = sidecars.last_restart
-        _summarize_containers(summary, status)
+        _summarize_containers(summary, pod)
     if "deletionTimestamp" in pod["metadata"]:
         if status.get("reason") == "NodeLost":
             summary.reason = "Unknown"
@@ -128,11 +123,11 @@ def _summarize_pod(pod: JsonObject) -> _PodSummary:
     return summary
 
 
-def _format_readiness_gates(spec: JsonObject, status: JsonObject) -> str:
+def _format_readiness_gates(spec: JsonObject, pod: JsonObject) -> str:
     gates = spec.get("readinessGates")
     if not gates:
         return "<none>"
-    return f"{sum(_is_condition_true(status, gate.get('conditionType', '')) for gate in gates)}/{len(gates)}"
+    return f"{sum(is_condition_true(pod, gate.get('conditionType', '')) for gate in gates)}/{len(gates)}"
 
 
 def _format_restarts(summary: _PodSummary) -> Cell:
@@ -161,7 +156,7 @@ def _build_pod_cells(pod: JsonObject) -> Sequence[Cell]:
         _format_pod_ip(status),
         spec.get("nodeName") or "<none>",
         status.get("nominatedNodeName") or "<none>",
-        _format_readiness_gates(spec, status),
+        _format_readiness_gates(spec, pod),
     )
 
 

@@ -4,13 +4,12 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from kube32_sim.apimachinery.group_resources import NODES
-from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_name
+from kube32_sim.apimachinery.meta import find_condition, get_annotations, get_name
 from kube32_sim.apimachinery.output.terminal import format_noun_and_names
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import has_simulated_kubelet
 from kube32_sim.apis.core.pod.state import is_finished
 from kube32_sim.apis.core.taints import UNREACHABLE
-from kube32_sim.apis.printers.helpers import get_condition_status
 from kube32_sim.apis.sim.annotations import FAULT, parse_fault
 from kube32_sim.features.why.objects import MAX_PROBLEMS
 from kube32_sim.storage.interface import Store
@@ -54,7 +53,7 @@ def is_out_of_reach(node: JsonObject) -> bool:
 
 
 def _is_unknown(node: JsonObject) -> bool:
-    return get_condition_status(get_conditions(node), "Ready") == "Unknown"
+    return find_condition(node, "Ready").get("status") == "Unknown"
 
 
 def _is_unreachable(node: JsonObject, forecast: Forecast | None) -> bool:
