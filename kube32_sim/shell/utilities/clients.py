@@ -42,9 +42,10 @@ _CURL_NAMES = {
     "retry": "retry:", "retry-delay": "retry-delay:", "retry-max-time": "retry-max-time:",
     "retry-connrefused": "retry-connrefused", "retry-all-errors": "retry-all-errors",
 }  # fmt: skip
+# curl reads these values with strtod and strtol, which allow leading whitespace and a plus sign.
 _CURL_NUMBERS = {
-    **dict.fromkeys(("m", "connect-timeout"), re.compile(r"(\d+\.?\d*|\.\d+)(e\d+)?")),
-    **dict.fromkeys(("retry", "retry-delay", "retry-max-time"), re.compile(r"\d+")),
+    **dict.fromkeys(("m", "connect-timeout"), re.compile(r"(?ai)\s*\+?((\d+\.?\d*|\.\d+)(e[-+]?\d+)?|0x[\da-f]+)")),
+    **dict.fromkeys(("retry", "retry-delay", "retry-max-time"), re.compile(r"(?a)\s*\+?\d+")),
 }
 
 _GNU_WGET_NETWORK_FAILURE = 4
@@ -284,7 +285,8 @@ async def curl(process: Process, arguments: list[str]) -> int:
     if "g" not in options and re.search(r"[][{}]", url.path):  # Such a URL is a pattern for several requests.
         raise reject(process, arguments)
     retries, delay, max_time = (
-        parse_count(process, options.get(name, "0")) for name in ("retry", "retry-delay", "retry-max-time")
+        parse_count(process, options.get(name, "0").lstrip().removeprefix("+"))
+        for name in ("retry", "retry-delay", "retry-max-time")
     )
     start = process.meter.now
     backoff = 1
