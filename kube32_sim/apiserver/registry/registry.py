@@ -337,7 +337,7 @@ class Registry:
             if turn is not None:
                 queue.release(write, turn)
             if write.warnings:
-                write.request.warn(write.warnings)
+                write.request.warn(list(dict.fromkeys(write.warnings)))
 
         # The queue is released first, because the hook may update the same object.
         if write.stored is not None and write.request.resource_type.group_resource in self._post_write_hooks:

@@ -1,13 +1,13 @@
 """Define the state of a write, the plan that selects its steps, and the hook for kind-specific steps."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.options import DeleteOptions
 from kube32_sim.apimachinery.resources import ResourceType, WebhookConverter
 from kube32_sim.apimachinery.strategy import WriteContext
-from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.offload import LARGE_INPUT_BYTES
 from kube32_sim.apiserver.admission.plugins import PluginChain
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
@@ -47,14 +47,16 @@ class KindHook:
     Subclasses override the steps that they need. `prepare`, `reject` and `commit` may raise ApiError.
 
     Attributes:
+        resources: The types whose writes the hook takes part in, unless it overrides `applies_to`.
         guard_key: Names the state that `commit` shares with other replicas, if any (see `Store.guard`).
     """
 
+    resources: Collection[GroupResource] = ()
     guard_key = ""
 
     def applies_to(self, resource_type: ResourceType) -> bool:
         """Return whether the hook takes part in writes of a type. The result is cached."""
-        raise NotImplementedError
+        return resource_type.group_resource in self.resources
 
     def prepare(self, write: Write) -> None:
         """Modify `write.obj` before defaulting and admission. This may run in a worker thread."""
@@ -107,6 +109,7 @@ class Write:
     Attributes:
         context: The request as strategies and admission plugins see it.
         warnings: Every step adds to this list, which is passed to `request.warn` when the write succeeds or fails.
+            Duplicates are dropped then, because a step can be repeated after a conflict.
         body: The object of a create or PUT.
         transform: Computes the object of a patch.
         admit: See `Registry.delete`.

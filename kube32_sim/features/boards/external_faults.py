@@ -9,7 +9,6 @@ from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.group_resources import EVENTS, LEASES, NODES, PODS
 from kube32_sim.apimachinery.meta import get_annotations, get_nested
 from kube32_sim.apimachinery.paths import Endpoint, RequestTarget
-from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.caches import memoize_short_strings
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, find_fault_obstacle, has_simulated_kubelet
@@ -28,11 +27,10 @@ SenderFinder = Callable[[Store, RequestContext], Awaitable[str]]
 class NodeFaultHook(KindHook):
     """Hook that rejects the faults that a node's kubelet cannot carry out, and warns if the scheduler ignores one."""
 
+    resources = (NODES,)
+
     def __init__(self, *, ignores_pressure: bool) -> None:
         self._ignores_pressure = ignores_pressure
-
-    def applies_to(self, resource_type: ResourceType) -> bool:
-        return resource_type.group_resource == NODES
 
     def prepare(self, write: Write) -> None:
         """Keep a flapping node's fault when its script, while it is online, replaces the Node's status and metadata."""

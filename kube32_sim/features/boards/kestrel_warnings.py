@@ -42,9 +42,7 @@ class KestrelWarningHook(KindHook):
             return  # The workload's author has already been warned.
         path = ".".join(POD_TEMPLATE_PATHS.get(resource, ()))
         if write.old is None or (path and get_nested(write.obj, path) != get_nested(write.old, path)):
-            warnings = describe_pods(self._cache, resource, write.obj, upstream=self._is_upstream)
-            # A commit is repeated after a conflict with another replica.
-            write.warnings += [warning for warning in warnings if warning not in write.warnings]
+            write.warnings += describe_pods(self._cache, resource, write.obj, upstream=self._is_upstream)
 
 
 def describe_pods(cache: SchedulerCache, resource: GroupResource, obj: JsonObject, *, upstream: bool) -> list[str]:

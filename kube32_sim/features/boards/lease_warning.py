@@ -8,9 +8,8 @@ from kube32_controllers.common.node_monitor import REASON_STATUS_UNKNOWN
 from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339_micro
 from kube32_sim.apimachinery.group_resources import LEASES, NODES
-from kube32_sim.apimachinery.meta import get_conditions, get_name, get_nested
+from kube32_sim.apimachinery.meta import find_condition, get_name, get_nested
 from kube32_sim.apimachinery.paths import Endpoint, RequestTarget
-from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, has_simulated_kubelet
 from kube32_sim.apis.sim.annotations import TAKEN_OVER
 from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext
@@ -26,14 +25,13 @@ _TOLERATED_RENEWALS = 1
 class LeaseWarningHook(KindHook):
     """Hook that warns when a kubelet repeats a renewTime, or renews the Lease of a node that was marked Unknown."""
 
+    resources = (LEASES,)
+
     def __init__(self, store: Store, clock: Clock) -> None:
         self._clock = clock
         self._store = store
         # For each node, this holds the start of its latest outage and the number of renewals since then.
         self._outages: dict[str, tuple[str | None, int]] = {}
-
-    def applies_to(self, resource_type: ResourceType) -> bool:
-        return resource_type.group_resource == LEASES
 
     async def commit(self, write: Write) -> None:
         if write.request.namespace != LEASE_NAMESPACE:
@@ -47,12 +45,10 @@ class LeaseWarningHook(KindHook):
         self._warn_if_unknown(write, name)
 
     def _warn_about_repeat(self, write: Write, name: str) -> None:
-        warning = (
+        write.warnings.append(
             f"spec.renewTime is unchanged, so this write is no heartbeat of node {name}; send a new time with each "
             "renewal, or PUT the Lease without renewTime so that the server fills it in"
         )
-        if warning not in write.warnings:  # A commit is repeated after a conflict with another replica.
-            write.warnings.append(warning)
 
     def _warn_if_unknown(self, write: Write, name: str) -> None:
         stored = self._store.get(NODES, name)
@@ -60,7 +56,7 @@ class LeaseWarningHook(KindHook):
         if stored is None or REASON_STATUS_UNKNOWN.encode() not in stored.raw:
             return
         node = stored.get_object()
-        ready = next((condition for condition in get_conditions(node) if condition.get("type") == "Ready"), {})
+        ready = find_condition(node, "Ready")
         if (ready.get("status"), ready.get("reason")) != ("Unknown", REASON_STATUS_UNKNOWN) or has_simulated_kubelet(
             node
         ):
@@ -71,12 +67,10 @@ class LeaseWarningHook(KindHook):
         self._outages[name] = started_at, earlier_renewals + 1
         if earlier_renewals < _TOLERATED_RENEWALS:
             return
-        warning = (
+        write.warnings.append(
             f"node {name} stays NotReady until its kubelet reports Ready=True to /api/v1/nodes/{name}/status: "
             "its Lease had expired, and renewing it does not restore the Ready condition"
         )
-        if warning not in write.warnings:  # A commit is repeated after a conflict with another replica.
-            write.warnings.append(warning)
 
 
 def wrap_with_second_kubelet_warning(

@@ -6,7 +6,6 @@ from kube32_controllers.kube32.device.discovery import describe_unused_labels
 
 from kube32_sim.apimachinery.group_resources import NODES
 from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_labels, get_name, get_nested
-from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import get_runs_as, get_simulated_node_type, has_simulated_kubelet
 from kube32_sim.apis.sim.annotations import RUNS_AS
@@ -27,12 +26,11 @@ _KUBELET_FIELDS = ("providerID", "podCIDR", "podCIDRs")
 class NodeTypeHook(KindHook):
     """Hook that lets a new Node's annotation select its type, and warns about a wrong type, amount or sensor."""
 
+    resources = (NODES,)
+
     def __init__(self, load_node_types: Callable[[], Mapping[str, NodeType]], firmware: Firmware) -> None:
         self._firmware = firmware
         self._load_node_types = load_node_types
-
-    def applies_to(self, resource_type: ResourceType) -> bool:
-        return resource_type.group_resource == NODES
 
     def prepare(self, write: Write) -> None:
         # Applying a file again patches only the status, which kube32 takes for a write of that subresource.
@@ -49,7 +47,7 @@ class NodeTypeHook(KindHook):
     def _warn_about_amounts(self, write: Write) -> None:
         manifest = write.obj if write.old is None else _extract_status_edit(write.old, write.obj)
         conflict = describe_conflicting_amount(manifest, self._load_node_types(), self._firmware)
-        if conflict and conflict not in write.warnings:  # A write is prepared again after a conflict.
+        if conflict:
             write.warnings.append(conflict)
 
     async def commit(self, write: Write) -> None:

@@ -9,7 +9,6 @@ from kube32_sim.apimachinery.leniency import BOARD_DOMAINS
 from kube32_sim.apimachinery.meta import get_annotations, get_name, get_nested
 from kube32_sim.apimachinery.output.terminal import format_noun_and_names
 from kube32_sim.apimachinery.quantity import parse_amount
-from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import has_simulated_kubelet, reports_free_resources
 from kube32_sim.apis.kube32 import WASM_SHA256, modules, node_files
@@ -37,6 +36,8 @@ class PodWarningHook(KindHook):
     `scheduler` names the scheduler, or is None if none runs. With `strict`, the simulated boards load modules.
     """
 
+    resources = (PODS, *POD_TEMPLATE_PATHS)
+
     def __init__(
         self, store: Store, blobs: BlobStore, firmware: Firmware, *, scheduler: str | None, strict: bool
     ) -> None:
@@ -45,9 +46,6 @@ class PodWarningHook(KindHook):
         self._store = store
         self._blobs = blobs
         self._scheduler = scheduler
-
-    def applies_to(self, resource_type: ResourceType) -> bool:
-        return resource_type.group_resource == PODS or resource_type.group_resource in POD_TEMPLATE_PATHS
 
     async def commit(self, write: Write) -> None:
         resource = write.request.resource_type.group_resource
@@ -58,8 +56,7 @@ class PodWarningHook(KindHook):
         if resource == PODS:
             if write.old is not None:
                 return
-            pod = write.obj
-            warnings = [*self._check_pod(pod, write), *self._check_node_name(pod)]
+            write.warnings += [*self._check_pod(write.obj, write), *self._check_node_name(write.obj)]
         else:
             path = ".".join(POD_TEMPLATE_PATHS[resource])
             template = get_nested(write.obj, path)
@@ -68,9 +65,7 @@ class PodWarningHook(KindHook):
             pod = {"metadata": {}, **template, "spec": dict(template["spec"])}
             if self._firmware.sets_overhead:
                 set_overhead(pod)
-            warnings = list(self._check_pod(pod, write))
-        # A commit is repeated after a conflict with another replica.
-        write.warnings += [warning for warning in warnings if warning not in write.warnings]
+            write.warnings += self._check_pod(pod, write)
 
     def _check_pod(self, pod: JsonObject, write: Write) -> Iterator[str]:
         spec = pod["spec"]

@@ -1,7 +1,6 @@
 """Keep the zero counts in a workload's status, which kube32 writes and Kubernetes omits."""
 
 from kube32_sim.apimachinery.group_resources import DAEMONSETS, DEPLOYMENTS, JOBS
-from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apiserver.registry.write import KindHook, Write
 
 COUNTS = {
@@ -14,8 +13,7 @@ COUNTS = {
 class WorkloadCountHook(KindHook):
     """Hook that restores the zero counts, which decoding drops as it does for every `omitempty` field."""
 
-    def applies_to(self, resource_type: ResourceType) -> bool:
-        return resource_type.group_resource in COUNTS
+    resources = COUNTS.keys()
 
     async def commit(self, write: Write) -> None:
         status = write.obj.get("status") or {}

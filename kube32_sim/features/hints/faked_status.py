@@ -81,7 +81,7 @@ class FakedStatusHook(KindHook):
             return
         is_node = request.resource_type.group_resource == NODES
         warning = self._check_node(write, write.old) if is_node else self._check_workload(write, write.old)
-        if warning and warning not in write.warnings:  # A commit is repeated after a conflict with another replica.
+        if warning:
             write.warnings.append(warning)
 
     def _check_node(self, write: Write, old: JsonObject) -> str | None:

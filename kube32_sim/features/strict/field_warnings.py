@@ -10,7 +10,6 @@ from typing import NamedTuple
 from kube32_sim.apimachinery.group_resources import DAEMONSETS, JOBS, NODES, PODS
 from kube32_sim.apimachinery.meta import get_labels, get_name, get_nested
 from kube32_sim.apimachinery.output.terminal import format_names
-from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.apis.kube32 import modules
@@ -34,12 +33,11 @@ class FieldWarningHook(KindHook):
     scheduler, or is None if none runs.
     """
 
+    resources = FIELDS.keys()
+
     def __init__(self, store: Store, *, scheduler: str | None) -> None:
         self._check = FieldCheck(store, strict=False, scheduler=scheduler)
         self._strict_check = FieldCheck(store, strict=True, scheduler=scheduler)
-
-    def applies_to(self, resource_type: ResourceType) -> bool:
-        return resource_type.group_resource in FIELDS
 
     def prepare(self, write: Write) -> None:
         pod = _get_pod(write.request.resource_type.group_resource, write.obj)
@@ -58,8 +56,7 @@ class FieldWarningHook(KindHook):
             # The old object is judged by its own image and nodes, because a change to those can make a field matter.
             for path in check.describe_fields(resource, write.old):
                 messages.pop(path, None)
-        # A commit is repeated after a conflict with another replica.
-        write.warnings += [warning for warning in format_warnings(messages) if warning not in write.warnings]
+        write.warnings += format_warnings(messages)
 
 
 class FieldCheck(NamedTuple):

@@ -3,7 +3,6 @@
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.group_resources import EVENTS
 from kube32_sim.apimachinery.meta import get_annotations, get_nested
-from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.integers import parse_clamped
 from kube32_sim.apis.kube32 import WASM_SHA256, WASM_SIZE
@@ -32,6 +31,8 @@ def limit_events_and_logs(registry: Registry) -> None:
 class FlashUsage(KindHook):
     """Tracker of the flash space that the stored objects and their inline Wasm modules would use on a board."""
 
+    resources = surface.PERSISTED_RESOURCES
+
     def __init__(self, store: Store) -> None:
         self._sizes: dict[tuple[GroupResource, str], int] = {}
         self._modules: dict[tuple[GroupResource, str], tuple[str, int]] = {}
@@ -54,9 +55,6 @@ class FlashUsage(KindHook):
         self._used += self._sizes[key]
         if module := _get_wasm_module_info(stored.get_object()):
             self._modules[key] = module
-
-    def applies_to(self, resource_type: ResourceType) -> bool:
-        return resource_type.group_resource in surface.PERSISTED_RESOURCES
 
     async def commit(self, write: Write) -> None:
         """Raise ApiError 500, as kube32 does, if a write exceeds the object size limit or the store's capacity.

@@ -2,22 +2,19 @@
 
 from kube32_sim.apimachinery.group_resources import DAEMONSETS, DEPLOYMENTS, NODES, SECRETS
 from kube32_sim.apimachinery.meta import get_nested
-from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apiserver.registry.write import KindHook, Write
 
 
 class VerbatimWriteHook(KindHook):
     """Hook that warns if a client relies on a default, or on a status update that keeps the rest of a Node."""
 
-    def applies_to(self, resource_type: ResourceType) -> bool:
-        return resource_type.group_resource in (DAEMONSETS, DEPLOYMENTS, NODES, SECRETS)
+    resources = (DAEMONSETS, DEPLOYMENTS, NODES, SECRETS)
 
     def prepare(self, write: Write) -> None:
         if not write.request.strict:
             return
         warning = _check_node_status(write) if write.request.subresource else _check_defaults(write)
-        # This step is repeated after a conflict.
-        if warning and warning not in write.warnings:
+        if warning:
             write.warnings.append(warning)
 
 

@@ -6,7 +6,6 @@ from typing import Protocol
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.group_resources import NODES, PODS
 from kube32_sim.apimachinery.meta import get_namespaced_name
-from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.crashes import CrashMonitor
 from kube32_sim.apiserver.admission.plugins import pod_topology
@@ -31,6 +30,7 @@ class Binder(Protocol):
 class PodBindingHook(KindHook):
     """Hook that schedules new pods. `on_created` is called with each stored pod, whether or not it was bound."""
 
+    resources = (PODS,)
     guard_key = "pods"
 
     def __init__(
@@ -40,9 +40,6 @@ class PodBindingHook(KindHook):
         self._crashes = crashes
         self._store = store
         self._on_created = on_created
-
-    def applies_to(self, resource_type: ResourceType) -> bool:
-        return resource_type.group_resource == PODS
 
     async def commit(self, write: Write) -> None:
         if write.old is not None:

@@ -3,7 +3,6 @@
 from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.errors import ApiError, collect_field_errors, invalid
 from kube32_sim.apimachinery.group_resources import IP_ADDRESSES, SERVICE_CIDRS, SERVICES
-from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apimachinery.util.offload import run_on_event_loop
@@ -21,6 +20,7 @@ class ServiceAllocationHook(KindHook):
     The allocators learn what is in use only from the store, so a write that fails leaves nothing allocated.
     """
 
+    resources = (SERVICES,)
     guard_key = SERVICES[1]
 
     def __init__(self, store: Store, clock: Clock, ids: IdGenerator, allocators: ServiceAllocators) -> None:
@@ -36,9 +36,6 @@ class ServiceAllocationHook(KindHook):
         for stored in store.list(SERVICES):
             allocators.observe(stored.get_object(), None)
         store.subscribe(self._on_service_changed, [SERVICES])
-
-    def applies_to(self, resource_type: ResourceType) -> bool:
-        return resource_type.group_resource == SERVICES
 
     @run_on_event_loop
     def reject(self, write: Write) -> None:
