@@ -276,10 +276,9 @@ class DisruptionController(Controller):
         self._table = table
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
-        metadata = obj["metadata"]
         if resource == BUDGETS:
-            return (f"{metadata['namespace']}/{metadata['name']}",)
-        budgets = lister.list(BUDGETS, metadata["namespace"])
+            return (get_namespaced_name(obj),)
+        budgets = lister.list(BUDGETS, obj["metadata"]["namespace"])
         if not budgets:
             return ()
         # Scaling a workload changes the expected count of the budgets that select its pods.

@@ -16,12 +16,11 @@ from dataclasses import dataclass, field
 from itertools import islice
 
 from kube32_controllers.common.util.pod_control import BURST
-from kube32_controllers.common.util.source import AllResourcesSource, to_resource
+from kube32_controllers.common.util.source import AllResourcesController, AllResourcesSource, to_resource
 from kube32_sim.apimachinery.meta import FOREGROUND, ORPHAN
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, ObjectRef
-from kube32_sim.client import Resource
 from kube32_sim.client.runtime.controller import (
     Action,
     Delete,
@@ -29,7 +28,6 @@ from kube32_sim.client.runtime.controller import (
     Lister,
     Patch,
     ReconcileResult,
-    SweepingController,
     build_object_reference,
 )
 from kube32_sim.storage.interface import Store
@@ -59,10 +57,8 @@ def is_deleting_dependents(stored: StoredObject) -> bool:
     return stored.deleting and FOREGROUND in get_finalizers(stored.get_object())
 
 
-class GarbageCollector(SweepingController):
+class GarbageCollector(AllResourcesController):
     """Performs cascading deletion by following owner references."""
-
-    watches: tuple[Resource, ...] = ()
 
     def __init__(
         self,
@@ -86,10 +82,7 @@ class GarbageCollector(SweepingController):
         self._absent_owners: dict[str, tuple[str, str]] = {}
         """The (group, name) of deleted owners by UID. Needed to collect dependents once the owner's CRD is deleted."""
         self._prune_threshold = PRUNE_THRESHOLD
-        self.source: AllResourcesSource = AllResourcesSource(store, self.map_event_to_keys, self.iter_initial_keys())
-
-    def sweep(self, lister: Lister, now: float) -> Iterator[str | None]:
-        return self.source.drain()
+        self.source = AllResourcesSource(store, self.map_event_to_keys, self.iter_initial_keys())
 
     def iter_initial_keys(self) -> Iterator[str]:
         """Yield the UIDs of existing objects that need to be checked at startup."""

@@ -9,21 +9,20 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
-from kube32_controllers.common.util.source import AllResourcesSource, to_resource
+from kube32_controllers.common.util.source import AllResourcesController, AllResourcesSource, to_resource
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, parse_time
 from kube32_sim.apimachinery.group_resources import PODS
 from kube32_sim.apimachinery.meta import KUBERNETES_FINALIZER
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
-from kube32_sim.client import NAMESPACES, Resource
+from kube32_sim.client import NAMESPACES
 from kube32_sim.client.runtime.controller import (
     Action,
     Delete,
     Lister,
     Patch,
     ReconcileResult,
-    SweepingController,
     Update,
 )
 from kube32_sim.client.runtime.lister import prefetch_summaries
@@ -170,10 +169,8 @@ def _summarize_metadata(obj: JsonObject) -> JsonObject:
     return {"metadata": {key: metadata[key] for key in _METADATA_FIELDS if key in metadata}}
 
 
-class NamespaceController(SweepingController):
+class NamespaceController(AllResourcesController):
     """Deletes the objects in each terminating namespace, and then finalizes the namespace."""
-
-    watches: tuple[Resource, ...] = ()
 
     def __init__(
         self,
@@ -195,7 +192,7 @@ class NamespaceController(SweepingController):
         self._computed = frozenset(computed)
         self._store = store
         self._table = table
-        self.source: AllResourcesSource = AllResourcesSource(store, self.map_event_to_keys, self.iter_initial_keys())
+        self.source = AllResourcesSource(store, self.map_event_to_keys, self.iter_initial_keys())
 
     def iter_initial_keys(self) -> Iterator[str]:
         for stored in self._store.list(NAMESPACES.group_resource):
@@ -212,9 +209,6 @@ class NamespaceController(SweepingController):
             return ()
         namespace = self._store.get(NAMESPACES.group_resource, stored.namespace)
         return (stored.namespace,) if namespace is not None and namespace.deleting else ()
-
-    def sweep(self, lister: Lister, now: float) -> Iterator[str | None]:
-        return self.source.drain()
 
     def prepare(self, key: str, lister: Lister) -> Iterator[object]:
         for _, batch, _ in self._list_batches(key):

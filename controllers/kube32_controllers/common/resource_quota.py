@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from math import inf
 from typing import Any
 
-from kube32_controllers.common.util.source import AllResourcesSource, to_resource
+from kube32_controllers.common.util.source import AllResourcesController, AllResourcesSource, to_resource
 from kube32_sim.apimachinery.group_resources import PODS
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
@@ -22,8 +22,8 @@ from kube32_sim.apis.core.quota_usage import (
     get_usage_summarizer,
     parse_hard_limits,
 )
-from kube32_sim.client import QUOTAS, Resource
-from kube32_sim.client.runtime.controller import Lister, ReconcileResult, SweepingController, Update
+from kube32_sim.client import QUOTAS
+from kube32_sim.client.runtime.controller import Lister, ReconcileResult, Update
 from kube32_sim.client.runtime.lister import prefetch_summaries
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
@@ -80,20 +80,15 @@ def _needs_recount(quota: JsonObject, event: Event, recount_time: float) -> bool
     return compute_usage(event.previous) != compute_usage(current)
 
 
-class ResourceQuotaController(SweepingController):
+class ResourceQuotaController(AllResourcesController):
     """Keeps `status.hard` and `status.used` of each ResourceQuota up to date."""
-
-    watches: tuple[Resource, ...] = ()
 
     def __init__(self, store: Store, table: ResourceTable) -> None:
         self._table = table
         self._quotas: dict[str, dict[str, JsonObject]] = {}  # by namespace and name
         self._recount_times: dict[str, float] = {}  # by key: when the next terminating pod stops counting
         initial = [self._cache_quota(stored) for stored in store.list(QUOTAS.group_resource)]
-        self.source: AllResourcesSource = AllResourcesSource(store, self.map_event_to_keys, initial)
-
-    def sweep(self, lister: Lister, now: float) -> Iterator[str | None]:
-        return self.source.drain()
+        self.source = AllResourcesSource(store, self.map_event_to_keys, initial)
 
     def map_event_to_keys(self, event: Event) -> Iterator[str]:
         """Yield the keys of the quotas that a store event affects."""

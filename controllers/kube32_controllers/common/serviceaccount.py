@@ -3,9 +3,9 @@
 Follows `pkg/controller/serviceaccount` of Kubernetes 1.36.
 """
 
-import base64
 from collections.abc import Iterable
 
+from kube32_sim.apimachinery.serializer.decode.scalars import encode_base64
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.service_account_tokens import (
     NAME_ANNOTATION,
@@ -21,15 +21,6 @@ from kube32_sim.client.runtime.controller import Controller, Create, Delete, Lis
 DEFAULT_ACCOUNT = "default"
 
 
-def reconcile_service_account(namespace: JsonObject | None, account: JsonObject | None) -> ReconcileResult:
-    """Return a result that creates the default ServiceAccount if it is missing from an active namespace."""
-    if namespace is None or account is not None or "deletionTimestamp" in namespace["metadata"]:
-        return ReconcileResult()
-    name = namespace["metadata"]["name"]
-    obj = {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": DEFAULT_ACCOUNT, "namespace": name}}
-    return ReconcileResult((Create(SERVICE_ACCOUNTS, name, obj),))
-
-
 class ServiceAccountController(Controller):
     """Ensures that every namespace has a default ServiceAccount."""
 
@@ -42,9 +33,12 @@ class ServiceAccountController(Controller):
         return (metadata["namespace"],) if metadata["name"] == DEFAULT_ACCOUNT else ()
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
-        return reconcile_service_account(
-            lister.get(NAMESPACES, "", key), lister.get(SERVICE_ACCOUNTS, key, DEFAULT_ACCOUNT)
-        )
+        namespace = lister.get(NAMESPACES, "", key)
+        account = lister.get(SERVICE_ACCOUNTS, key, DEFAULT_ACCOUNT)
+        if namespace is None or account is not None or "deletionTimestamp" in namespace["metadata"]:
+            return ReconcileResult()
+        obj = {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": DEFAULT_ACCOUNT, "namespace": key}}
+        return ReconcileResult((Create(SERVICE_ACCOUNTS, key, obj),))
 
 
 def reconcile_token(secret: JsonObject | None, account: JsonObject | None, ca: str, key: SigningKey) -> ReconcileResult:
@@ -59,22 +53,18 @@ def reconcile_token(secret: JsonObject | None, account: JsonObject | None, ca: s
     # A different UID means that the ServiceAccount was recreated, which invalidates its old tokens.
     if account is None or account_uid not in ("", account["metadata"]["uid"]):
         return ReconcileResult((Delete(SECRETS, metadata["namespace"], metadata["name"], metadata["uid"]),))
-    desired = {"namespace": _encode_base64(metadata["namespace"])}
+    desired = {"namespace": encode_base64(metadata["namespace"].encode())}
     if ca:
-        desired["ca.crt"] = _encode_base64(ca)
+        desired["ca.crt"] = encode_base64(ca.encode())
     existing = secret.get("data") or {}
     data = {key: value for key, value in desired.items() if existing.get(key) != value}
     if not existing.get("token"):
         claims = build_legacy_claims(account["metadata"], metadata["name"])
-        data["token"] = _encode_base64(sign_token(claims, key))
+        data["token"] = encode_base64(sign_token(claims, key).encode())
     if not data and account_uid:
         return ReconcileResult()
     patch = {"metadata": {"annotations": {UID_ANNOTATION: account["metadata"]["uid"]}}, "data": data}
     return ReconcileResult((Patch(SECRETS, metadata["namespace"], metadata["name"], patch),))
-
-
-def _encode_base64(text: str) -> str:
-    return base64.b64encode(text.encode()).decode()
 
 
 def _get_account_name(secret: JsonObject) -> str:

@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterable, Iterator
 
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.client import Resource
+from kube32_sim.client.runtime.controller import Lister, SweepingController
 from kube32_sim.client.runtime.lister import StoreLister
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event
@@ -47,6 +48,16 @@ class AllResourcesSource(StoreLister):
             done += 1
             if done % YIELD_EVERY == 0:
                 yield None
+
+
+class AllResourcesController(SweepingController):
+    """A controller that takes its keys from an `AllResourcesSource`."""
+
+    watches: tuple[Resource, ...] = ()
+    source: AllResourcesSource
+
+    def sweep(self, lister: Lister, now: float) -> Iterator[str | None]:
+        return self.source.drain()
 
 
 def to_resource(resource_type: ResourceType) -> Resource:

@@ -5,6 +5,7 @@ from hashlib import sha256
 
 import orjson
 
+from kube32_controllers.common.util.ownership import build_controller_reference
 from kube32_controllers.kube32.device.discovery import DRIVER_LABEL
 from kube32_sim.apimachinery.meta import get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
@@ -17,11 +18,10 @@ HASH_ANNOTATION = "kube32.io/device-hash"
 
 
 def _build_metadata(device: JsonObject, name: str, labels: dict[str, str]) -> JsonObject:
-    owner = {"apiVersion": API_VERSION, "kind": "Device", "name": get_name(device), "uid": device["metadata"]["uid"]}
     return {
         "name": name,
         "labels": {**labels, DEVICE_LABEL: get_name(device), DRIVER_LABEL: device["spec"]["driver"]},
-        "ownerReferences": [{**owner, "controller": True, "blockOwnerDeletion": True}],
+        "ownerReferences": [build_controller_reference(API_VERSION, "Device", device)],
     }
 
 

@@ -5,7 +5,13 @@ from collections.abc import Iterable, Iterator, Sequence
 from kube32_controllers.common.util.pod_control import get_creation_time
 from kube32_controllers.upstream.job.pods import JobPods, classify_pods, get_completion_index, is_indexed
 from kube32_sim.apimachinery.clock.timestamps import parse_time
-from kube32_sim.apimachinery.meta import get_conditions, get_nested, get_phase, parse_int_annotation
+from kube32_sim.apimachinery.meta import (
+    get_conditions,
+    get_namespaced_name,
+    get_nested,
+    get_phase,
+    parse_int_annotation,
+)
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.integers import MAX_INT32
 from kube32_sim.apis.batch.indexes import NO_INDEXES, IndexSet, parse_indexes, to_index_set
@@ -54,8 +60,7 @@ def _match_on_pod_conditions(rule: JsonObject, pod: JsonObject) -> str:
     states = {condition["type"]: condition.get("status") for condition in pod.get("status", {}).get("conditions", [])}
     for required in rule.get("onPodConditions", []):
         if states.get(required["type"]) == required.get("status", "True"):
-            metadata = pod["metadata"]
-            return f"Pod {metadata['namespace']}/{metadata['name']} has condition {required['type']}"
+            return f"Pod {get_namespaced_name(pod)} has condition {required['type']}"
     return ""
 
 
