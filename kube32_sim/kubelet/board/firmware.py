@@ -3,7 +3,7 @@
 The current step is stored in the Node. Its deadlines are not, so the step starts again when the simulator restarts.
 """
 
-from kube32_sim.apimachinery.meta import get_annotations, get_conditions
+from kube32_sim.apimachinery.meta import find_condition, get_annotations
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import kube32
 from kube32_sim.client import BLOBS, find_object
@@ -43,8 +43,7 @@ class FirmwareUpdater:
 
     @property
     def _condition(self) -> JsonObject:
-        conditions = get_conditions(self._node.node or {})
-        return next((item for item in conditions if item.get("type") == kube32.FIRMWARE_CONDITION), {})
+        return find_condition(self._node.node or {}, kube32.FIRMWARE_CONDITION)
 
     def on_reset(self) -> None:
         """Handle an unplanned reset of the board by marking any unconfirmed firmware image for rollback."""

@@ -13,7 +13,7 @@ from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, has_simulated_kubelet, is_node_ready
 from kube32_sim.apis.core.pod.requests import Amounts
 from kube32_sim.apis.sim.annotations import NO_FAULT, NodeFault, get_node_fault, validate_sim_annotations
-from kube32_sim.client import LEASES, NODES, Client, HeartbeatClient, WatchEvent
+from kube32_sim.client import LEASES, NODES, Client, HeartbeatClient, WatchEvent, find_object
 from kube32_sim.client.runtime.controller import Emit, build_object_reference
 from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.kubelet.node.objects import EPOCH, NodeBuilder, build_lease, build_lease_spec, derive_boot_id
@@ -120,11 +120,8 @@ class NodeStatusManager:
 
         Return None if the Lease cannot be read, in which case the caller must register the node.
         """
-        try:
-            node = await self._client.get(NODES, "", self.name)
-        except ApiError as error:
-            if error.code != 404:
-                raise
+        node = await find_object(self._client, NODES, "", self.name)
+        if node is None:
             self._set_node(None)
             return LastHeartbeats(reported=0.0, renewed=0.0)
         self.state.warnings = validate_sim_annotations("Node", node["metadata"])

@@ -3,6 +3,7 @@
 from copy import deepcopy
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.state import list_container_statuses
 from kube32_sim.client import EVENTS
 from kube32_sim.kubelet.runtime.interface import get_hook, iter_containers
 from kube32_sim.kubelet.runtime.pod_runtime import PodRuntime
@@ -40,5 +41,5 @@ async def recover_unreported_starts(pod: JsonObject, runtime: PodRuntime) -> Jso
 
 def _list_statuses(pod: JsonObject) -> list[JsonObject]:
     names = {spec["name"] for spec, _ in iter_containers(pod)}
-    statuses = (*(pod["status"].get("initContainerStatuses") or ()), *(pod["status"].get("containerStatuses") or ()))
+    statuses = list_container_statuses(pod["status"])
     return [status for status in statuses if status.get("name") in names]

@@ -2,6 +2,7 @@
 
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.state import list_container_statuses
 
 RESIZE_PENDING = "PodResizePending"
 
@@ -14,8 +15,7 @@ def get_resizable_resources(spec: JsonObject) -> JsonObject:
 
 def get_allocated_resources(pod: JsonObject) -> dict[str, JsonObject]:
     """Return the requests and limits in the status of each container that reports any, by container name."""
-    status = pod.get("status") or {}
-    statuses = (*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ()))
+    statuses = list_container_statuses(pod.get("status") or {})
     return {entry["name"]: get_resizable_resources(entry) for entry in statuses if entry.get("resources") is not None}
 
 

@@ -1,8 +1,8 @@
 """Find a pod's Job, and number the attempts of its containers across the Job's pods."""
 
-from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import JOBS, PODS, Client
+from kube32_sim.apis.core.pod.state import list_container_statuses
+from kube32_sim.client import JOBS, PODS, Client, find_object
 
 _JOB_NAME_LABELS = ("batch.kubernetes.io/job-name", "job-name")
 
@@ -13,12 +13,7 @@ async def find_job(client: Client, pod: JsonObject) -> JsonObject | None:
     owner = next((owner for owner in metadata.get("ownerReferences") or () if owner.get("kind") == "Job"), None)
     if owner is None:
         return None
-    try:
-        return await client.get(JOBS, metadata["namespace"], owner["name"])
-    except ApiError as error:
-        if error.code == 404:
-            return None
-        raise
+    return await find_object(client, JOBS, metadata["namespace"], owner["name"])
 
 
 async def count_earlier_failures(client: Client, pod: JsonObject) -> int:
@@ -54,8 +49,7 @@ def _failed_before(sibling: JsonObject, pod: JsonObject, *, is_serial: bool) -> 
         return False
     if is_serial:
         return True
-    status = sibling["status"]
-    containers = (*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ()))
+    containers = list_container_statuses(sibling["status"])
     ends = (
         ((container.get("state") or {}).get("terminated") or {}).get("finishedAt") or "" for container in containers
     )

@@ -7,6 +7,7 @@ from kube32_sim.apimachinery.group_resources import NODES, PODS
 from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_name
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.core.node_state import has_simulated_kubelet, is_node_ready
+from kube32_sim.apis.core.pod.state import list_container_statuses
 from kube32_sim.apis.kube32.memory import read_overhead
 from kube32_sim.apis.sim.annotations import CPU_USAGE, MEMORY_USAGE, is_non_negative_quantity
 from kube32_sim.kubelet.runtime.behaviors import BehaviorSet
@@ -74,8 +75,7 @@ def simulate_pod_usage(
     The pod's annotations take precedence over a container's behavior, and that over the default.
     """
     spec = pod["spec"]
-    status = pod.get("status") or {}
-    statuses = (*status.get("containerStatuses", ()), *status.get("initContainerStatuses", ()))
+    statuses = list_container_statuses(pod.get("status") or {})
     running = {item["name"]: item for item in statuses if "running" in item.get("state", ())}
     containers = {}
     overrides = _parse_overrides(pod)
