@@ -2,7 +2,7 @@
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.leniency import BOARD_DOMAINS
-from kube32_sim.apimachinery.meta import get_annotations, is_condition_true
+from kube32_sim.apimachinery.meta import find_condition, get_annotations, is_condition_true
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.annotations import RUNS_AS, NodeFault
 from kube32_sim.fault_kinds import BOARD_FAULT_KINDS, LINUX_FAULT_KINDS
@@ -97,3 +97,7 @@ def list_constant_resources(node: JsonObject) -> tuple[str, ...]:
 
 def is_node_ready(node: JsonObject) -> bool:
     return is_condition_true(node, "Ready")
+
+
+def is_node_unknown(node: JsonObject) -> bool:
+    return find_condition(node, "Ready").get("status") == "Unknown"

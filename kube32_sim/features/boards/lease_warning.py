@@ -3,7 +3,7 @@
 from collections.abc import Callable
 
 from aiohttp import web
-from kube32_controllers.common.node_monitor import REASON_STATUS_UNKNOWN
+from kube32_controllers.common.node_monitor import REASON_STATUS_UNKNOWN, is_marked_unknown
 
 from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339_micro
@@ -56,12 +56,9 @@ class LeaseWarningHook(KindHook):
         if stored is None or REASON_STATUS_UNKNOWN.encode() not in stored.raw:
             return
         node = stored.get_object()
-        ready = find_condition(node, "Ready")
-        if (ready.get("status"), ready.get("reason")) != ("Unknown", REASON_STATUS_UNKNOWN) or has_simulated_kubelet(
-            node
-        ):
+        if not is_marked_unknown(node) or has_simulated_kubelet(node):
             return
-        started_at = ready.get("lastTransitionTime")
+        started_at = find_condition(node, "Ready").get("lastTransitionTime")
         known_start, renewals = self._outages.get(name, (None, 0))
         earlier_renewals = renewals if known_start == started_at else 0
         self._outages[name] = started_at, earlier_renewals + 1

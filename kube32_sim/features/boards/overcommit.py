@@ -19,6 +19,7 @@ from kube32_sim.apis.core.node_state import (
     LEASE_NAMESPACE,
     MEMORY_FREE_ANNOTATION,
     has_simulated_kubelet,
+    is_node_unknown,
     list_constant_resources,
     reports_free_resources,
 )
@@ -100,7 +101,7 @@ class OvercommitDetector:
             self._reports.pop(name, None)
             return ""
         report = self._reports.get(name)
-        if report is not None and node.summarize(_is_unreachable):
+        if report is not None and node.summarize(is_node_unknown):
             report.was_unreachable = True
         if report is None or report.uid != node.uid or report.allocatable != allocatable:
             # A kubelet may subtract a pod before it reports the pod as running.
@@ -143,14 +144,10 @@ async def _reports_allocatable(context: RequestContext, node: JsonObject) -> boo
     """
     # kube32's kubelet registers as not Ready, and no pod is scheduled to its node until its next report.
     is_registering = (find_condition(node, "Ready") or {}).get("status") == "False"
-    if is_registering or _is_unreachable(node) or not await read_field(context, "status.allocatable.memory"):
+    if is_registering or is_node_unknown(node) or not await read_field(context, "status.allocatable.memory"):
         return False
     # A user who edits a Node sends back its status, together with its UID.
     return context.info.subresource == "status" or not await read_field(context, "metadata.uid")
-
-
-def _is_unreachable(node: JsonObject) -> bool:
-    return find_condition(node, "Ready").get("status") == "Unknown"
 
 
 def _get_reported_memory(node: JsonObject) -> str:

@@ -6,10 +6,11 @@ import re
 import sys
 import zlib
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from functools import partial
+from io import Writer
 from pathlib import Path
-from typing import IO, BinaryIO, Protocol
+from typing import BinaryIO
 
 import orjson
 
@@ -26,16 +27,10 @@ _YAML_SUFFIXES = (".yaml", ".yml")
 _COMPRESS_LEVEL = 1  # higher levels are slower and save little space
 
 
-class ByteSink(Protocol):
-    """A destination for bytes."""
-
-    def write(self, data: bytes, /) -> object: ...
-
-
 class ObjectWriter:
     """Writer that encodes each object as a JSON line or a YAML document."""
 
-    def __init__(self, sink: ByteSink, *, as_yaml: bool) -> None:
+    def __init__(self, sink: Writer[bytes], *, as_yaml: bool) -> None:
         self._sink = sink
         self._yaml = as_yaml
 
@@ -112,10 +107,7 @@ def _resolve_path(file: str) -> Path:
     return Path(file).expanduser().absolute()
 
 
-@contextmanager
-def _compress_if_needed(stream: BinaryIO, *, compress: bool) -> Iterator[IO[bytes] | gzip.GzipFile]:
+def _compress_if_needed(stream: BinaryIO, *, compress: bool) -> AbstractContextManager[Writer[bytes]]:
     if not compress:
-        yield stream
-        return
-    with gzip.GzipFile(fileobj=stream, mode="wb", compresslevel=_COMPRESS_LEVEL, mtime=0) as compressed:
-        yield compressed
+        return nullcontext(stream)
+    return gzip.GzipFile(fileobj=stream, mode="wb", compresslevel=_COMPRESS_LEVEL, mtime=0)

@@ -4,10 +4,10 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from kube32_sim.apimachinery.group_resources import NODES
-from kube32_sim.apimachinery.meta import find_condition, get_annotations, get_name
+from kube32_sim.apimachinery.meta import get_annotations, get_name
 from kube32_sim.apimachinery.output.terminal import format_noun_and_names
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.node_state import has_simulated_kubelet
+from kube32_sim.apis.core.node_state import has_simulated_kubelet, is_node_unknown
 from kube32_sim.apis.core.pod.state import is_finished
 from kube32_sim.apis.core.taints import UNREACHABLE
 from kube32_sim.apis.sim.annotations import FAULT, parse_fault
@@ -24,7 +24,7 @@ def describe_missing_ready_report(node: JsonObject, forecast: Forecast | None, *
     `upstream` says whether Kubernetes's controllers run. Only kube32's need the hint, because they remove the node's
     taints and record a NodeReady Event, so that the node seems to have recovered.
     """
-    if upstream or has_simulated_kubelet(node) or not _is_unknown(node) or not _has_fresh_lease(node, forecast):
+    if upstream or has_simulated_kubelet(node) or not is_node_unknown(node) or not _has_fresh_lease(node, forecast):
         return []
     return [
         f"renewing the Lease does not make node {get_name(node)} Ready again; its kubelet must also report Ready=True "
@@ -49,15 +49,11 @@ def describe_unreachable_pods(store: Store, pods: Iterable[JsonObject], forecast
 def is_out_of_reach(node: JsonObject) -> bool:
     """Return whether a node is Unknown, or has lost its power or network before the node controller has noticed."""
     fault = parse_fault(get_annotations(node).get(FAULT, ""))
-    return _is_unknown(node) or (fault is not None and fault.kind in ("stopped", "partitioned"))
-
-
-def _is_unknown(node: JsonObject) -> bool:
-    return find_condition(node, "Ready").get("status") == "Unknown"
+    return is_node_unknown(node) or (fault is not None and fault.kind in ("stopped", "partitioned"))
 
 
 def _is_unreachable(node: JsonObject, forecast: Forecast | None) -> bool:
-    return _is_unknown(node) and not _has_fresh_lease(node, forecast)
+    return is_node_unknown(node) and not _has_fresh_lease(node, forecast)
 
 
 def _has_fresh_lease(node: JsonObject, forecast: Forecast | None) -> bool:

@@ -316,15 +316,13 @@ class ImportTransaction:
     async def _import_crd(self, validated: ValidatedObject) -> None:
         """Create or update a CustomResourceDefinition and start serving its type."""
         obj = self._resolve_metadata(validated)
-        store = self._store
-        group_resource = CRDS
-        existing = store.get(group_resource, validated.key)
+        existing = self._store.get(CRDS, validated.key)
         if existing is None:
-            stored = (await store.create(group_resource, validated.key, obj)).stored
+            stored = (await self._store.create(CRDS, validated.key, obj)).stored
         else:
             self._map_uid(validated, existing.uid)
             obj["metadata"]["uid"] = existing.uid
-            stored = (await store.update(group_resource, validated.key, lambda current: obj)).stored
+            stored = (await self._store.update(CRDS, validated.key, lambda current: obj)).stored
             self._result.replaced += 1
         self._result.loaded += 1
         await self._registry.run_post_write_hook(stored)

@@ -206,13 +206,9 @@ class ImportValidator:
                 obj, unknown = decode_value(value, resource_type.schema, lenient=resource_type.lenient)
             else:
                 obj, unknown = decode_custom_resource(value, kind, resource_type)
-        except DecodeError as error:
+        except (DecodeError, errors.ApiError) as error:
             raise InvalidObjectError(
                 [FieldError("FieldValueInvalid", "", f"{_format_display_name(kind, value)}: {error}")]
-            ) from None
-        except errors.ApiError as error:
-            raise InvalidObjectError(
-                [FieldError("FieldValueInvalid", "", f"{_format_display_name(kind, value)}: {error.message}")]
             ) from None
         for path in unknown:
             warning = (
