@@ -207,7 +207,7 @@ class Store(Protocol):
     async def persist_time(self, now: float) -> None:
         """Persist the virtual clock's Unix time. Raise `StoreUnavailableError` on failure.
 
-        The in-memory store does nothing.
+        Only the SQLite store does so. etcd requires the real clock.
         """
 
     async def close(self) -> None:

@@ -7,7 +7,7 @@
     PREFIX/guards/SUBJECT               rewritten by every guarded write on the subject
     PREFIX/leader                       the current leader's term
     PREFIX/private/NAME                 shared data that is not an API object
-    PREFIX/clock                        the cluster's time; never read, because etcd requires the real clock
+    PREFIX/clock                        a time that releases before 3.0.0 wrote, and that is ignored
 
 The group "" is stored as `core`. Custom groups cannot collide with it because their names contain a dot.
 """
@@ -31,7 +31,6 @@ class KeyLayout:
         self.origin = self.build_private_key(ORIGIN)
         self.head = root + b"head"
         self.leader = root + b"leader"
-        self.clock = root + b"clock"
         self.objects = root + b"objects/"
         self.guards = root + b"guards/"
         self._group_resources: dict[str, GroupResource] = {}

@@ -264,9 +264,6 @@ class EtcdStore(WatchCache):
         kv = None if response.succeeded else requests.get_key_value(response, 0)
         return value if kv is None else bytes(kv.value)
 
-    async def persist_time(self, now: float) -> None:
-        await self._etcd.run_txn(Transaction().put(self.keys.clock, repr(now).encode()).message)
-
     def guard(self, *subjects: str) -> AbstractAsyncContextManager[None]:
         return self.guards.guard(subjects) if subjects else super().guard()
 
