@@ -68,22 +68,8 @@ def _build_predicate(path: str, op: str, values: set[str]) -> Callable[[Mapping[
 ALL_FIELDS = FieldSelector(())
 
 
+_find_terms = re.compile(r"(?:[^,\\]|\\.?)++", re.DOTALL).findall  # Unescaped commas separate the terms.
 _TERM = re.compile(r"(.*?)(!=|==|=)(.*)", re.DOTALL).fullmatch
-
-
-def _split_terms(text: str) -> list[str]:
-    """Split a selector at unescaped commas."""
-    terms = []
-    start = 0
-    position = 0
-    while position < len(text):
-        if text[position] == "\\":
-            position += 1
-        elif text[position] == ",":
-            terms.append(text[start:position])
-            start = position + 1
-        position += 1
-    return [*terms, text[start:]]
 
 
 def _unescape_value(value: str) -> str:
@@ -109,8 +95,8 @@ def _check_escape(character: str) -> str:
 def parse_field_selector(text: str) -> FieldSelector:
     """Parse a `fieldSelector` query parameter, raising a 400 `ApiError` if it is malformed."""
     requirements = []
-    for term in sorted(_split_terms(text)):
-        if term in ("", "=", "==", "!="):
+    for term in sorted(_find_terms(text)):
+        if term in ("=", "==", "!="):
             continue
         match = _TERM(term)
         if match is None:

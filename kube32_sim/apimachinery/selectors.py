@@ -146,18 +146,6 @@ class _ParseError(Exception):
     """A requirement is malformed."""
 
 
-def _tokenize(text: str) -> list[str]:
-    tokens = []
-    position = 0
-    while True:
-        match = _TOKEN.match(text, position)
-        token = match.group(1) if match else ""
-        tokens.append(token)
-        if not token or match is None:
-            return tokens
-        position = match.end()
-
-
 def _validate_values(key: str, operator: str, values: Sequence[str], path: str = "values") -> list[FieldError]:
     errors = []
     if operator in (">", "<"):
@@ -180,7 +168,7 @@ class _Parser:
     """
 
     def __init__(self, text: str) -> None:
-        self.tokens = _tokenize(text)
+        self.tokens: list[str] = _TOKEN.findall(text)  # The last token is "", for the end of the text.
         self.position = 0
 
     def peek(self) -> str:
@@ -283,8 +271,6 @@ class _Parser:
 @lru_cache(maxsize=1024)
 def parse_label_selector(text: str) -> LabelSelector:
     """Parse a `labelSelector` query parameter, raising a 400 `ApiError` if it is malformed."""
-    if not text:
-        return EVERYTHING
     requirements = _Parser(text).parse()
     return LabelSelector(requirements) if requirements else EVERYTHING
 

@@ -8,8 +8,11 @@ from kube32_sim.apimachinery.types import JsonObject
 
 _ESCAPES = {"a": "\a", "b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t", "v": "\v", "'": "'", "\\": "\\"}
 _escapes = re.compile(r"\\.")
-_plain_text = re.compile(r"[^.\[\]]+")
-_quoted = re.compile(r"'(?:[^']|(?<=\\)')*(?:(?<!\\)'|\Z)")
+_TOKEN = re.compile(
+    r"'(?:[^']|(?<=\\)')*(?:(?<!\\)'|\Z)"  # a quoted string, which may be unterminated
+    r"|[^.\[\]]+"  # a name
+    r"|[.\[\]]"
+)
 _NO_FIELD_MSG = "does not refer to a valid field"
 _UNEXPECTED_END_MSG = "unexpected end of JSON path"
 
@@ -28,7 +31,7 @@ class FieldPath(NamedTuple):
 
 def resolve_field_path(text: str, schema: JsonObject, *, brackets: bool = True) -> FieldPath:
     """Resolve a path against a schema, or raise `FieldPathError`. `['name']` is valid only if `brackets` is true."""
-    tokens = _tokenize(text)
+    tokens = iter(_TOKEN.findall(text))
     current: JsonObject | None = schema
     steps: list[tuple[str, bool]] = []
     for token in tokens:
@@ -54,16 +57,6 @@ def normalize_field_path(text: str, schema: JsonObject) -> str:
         return resolve_field_path(text, schema).text
     except FieldPathError:
         return ""
-
-
-def _tokenize(text: str) -> Iterator[str]:
-    """Split a path into `.`, `[`, `]`, names and quoted strings."""
-    start = 0
-    while start < len(text):
-        match = _quoted.match(text, start) or _plain_text.match(text, start)
-        end = match.end() if match else start + 1
-        yield text[start:end]
-        start = end
 
 
 def _read_next_token(tokens: Iterator[str]) -> str:
