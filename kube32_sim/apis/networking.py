@@ -37,6 +37,7 @@ from kube32_sim.apis.validation import (
     validate_optional,
     validate_optional_enum,
     validate_optional_subdomain,
+    validate_path_segment_fields,
     validate_pointer_enum,
     validate_required,
 )
@@ -163,14 +164,7 @@ def _validate_reference(reference: JsonObject, path: str) -> list[FieldError]:
     """Validate a TypedLocalObjectReference."""
     group = reference.get("apiGroup")
     errors = validate_optional(group, names.validate_dns1123_subdomain, f"{path}.apiGroup")
-    return errors + _validate_path_segment_fields(reference, path, "kind", "name")
-
-
-def _validate_path_segment_fields(parent: JsonObject, path: str, *fields: str) -> list[FieldError]:
-    errors: list[FieldError] = []
-    for field in fields:
-        errors += validate_required(parent.get(field), names.validate_path_segment, f"{path}.{field}")
-    return errors
+    return errors + validate_path_segment_fields(reference, path, "kind", "name")
 
 
 def _validate_service_backend(service: JsonObject, path: str) -> list[FieldError]:
@@ -304,7 +298,7 @@ def validate_ip_address(obj: JsonObject) -> list[FieldError]:
     group = reference.get("group", "")
     namespace = reference.get("namespace", "")
     errors = validate_optional_subdomain(group, f"{path}.group")
-    errors += _validate_path_segment_fields(reference, path, "resource", "name")
+    errors += validate_path_segment_fields(reference, path, "resource", "name")
     return errors + validate_format(namespace, names.validate_path_segment, f"{path}.namespace")
 
 

@@ -18,11 +18,6 @@ from kube32_sim.apis.validation import (
 _BUDGET_COUNTS = ("disruptionsAllowed", "currentHealthy", "desiredHealthy", "expectedPods")
 
 
-def validate_disruption_status(status: JsonObject) -> list[FieldError]:
-    errors = validate_conditions(status.get("conditions"), "status.conditions")
-    return errors + validate_non_negative(status, "status", *_BUDGET_COUNTS)
-
-
 class PodDisruptionBudgetStrategy(ConditionalUpdateStrategy):
     """Write strategy for PodDisruptionBudget objects."""
 
@@ -56,7 +51,9 @@ class PodDisruptionBudgetStrategy(ConditionalUpdateStrategy):
         return errors + validate_optional_enum(policy, policies, "spec.unhealthyPodEvictionPolicy")
 
     def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
-        return validate_disruption_status(obj.get("status") or {})
+        status = obj.get("status") or {}
+        errors = validate_conditions(status.get("conditions"), "status.conditions")
+        return errors + validate_non_negative(status, "status", *_BUDGET_COUNTS)
 
 
 STRATEGIES: dict[tuple[str, str], Strategy] = {("policy", "PodDisruptionBudget"): PodDisruptionBudgetStrategy()}

@@ -108,19 +108,6 @@ def _validate_attachment_source(source: JsonObject, path: str) -> list[FieldErro
     return [] if volume else [required(f"{path}.persistentVolumeName", "must specify non empty persistentVolumeName")]
 
 
-def validate_attachment_status(status: JsonObject) -> list[FieldError]:
-    errors: list[FieldError] = []
-    if _count_total_bytes(status.get("attachmentMetadata") or {}) > _MAX_BYTES:
-        errors.append(too_long("status.attachmentMetadata", _MAX_BYTES))
-    for field in ("attachError", "detachError"):
-        error = status.get(field) or {}
-        path = f"status.{field}"
-        if names.count_utf8_bytes(error.get("message", "")) > _MAX_ERROR_LENGTH:
-            errors.append(too_long(f"{path}.message", _MAX_BYTES))
-        errors += validate_non_negative(error, path, "errorCode", detail=names.format_range_error(0, 2**31 - 1))
-    return errors
-
-
 def validate_attachment_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
     source = new.get("source") or {}
     go_struct = {
@@ -248,7 +235,17 @@ class VolumeAttachmentStrategy(ConditionalUpdateStrategy):
         return errors + validate_attachment_update(obj["spec"], old["spec"])
 
     def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
-        return validate_attachment_status(obj.get("status") or {})
+        status = obj.get("status") or {}
+        errors: list[FieldError] = []
+        if _count_total_bytes(status.get("attachmentMetadata") or {}) > _MAX_BYTES:
+            errors.append(too_long("status.attachmentMetadata", _MAX_BYTES))
+        for field in ("attachError", "detachError"):
+            error = status.get(field) or {}
+            path = f"status.{field}"
+            if names.count_utf8_bytes(error.get("message", "")) > _MAX_ERROR_LENGTH:
+                errors.append(too_long(f"{path}.message", _MAX_BYTES))
+            errors += validate_non_negative(error, path, "errorCode", detail=names.format_range_error(0, 2**31 - 1))
+        return errors
 
 
 class CsiDriverStrategy(ConditionalUpdateStrategy):

@@ -90,6 +90,14 @@ def validate_non_negative(
     ]
 
 
+def validate_path_segment_fields(parent: JsonObject, path: str, *fields: str) -> list[FieldError]:
+    """Require each of the fields, and check that it can be a segment of a URL path."""
+    errors: list[FieldError] = []
+    for field in fields:
+        errors += validate_required(parent.get(field), names.validate_path_segment, f"{path}.{field}")
+    return errors
+
+
 def validate_token_expiration(seconds: int) -> list[str]:
     """Return the reasons why a service account token may not be requested with this lifetime."""
     if seconds < 600:

@@ -217,10 +217,8 @@ def validate_config_map_key(value: str) -> list[str]:
 
 
 def validate_no_chdir_prefix(value: str) -> list[str]:
-    if value == ".":
-        return ["must not be '.'"]
-    if value == "..":
-        return ["must not be '..'"]
+    if value in (".", ".."):
+        return [f"must not be '{value}'"]
     return ["must not start with '..'"] if value.startswith("..") else NO_ERRORS
 
 

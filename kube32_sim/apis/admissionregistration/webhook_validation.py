@@ -140,8 +140,6 @@ def _validate_service(service: JsonObject, path: str) -> list[FieldError]:
 def _validate_service_path(text: str, path: str) -> list[FieldError]:
     if text in ("", "/"):
         return []
-    if text == "//":
-        return [invalid_value(path, text, "segment[0] may not be empty")]
     errors = [] if text.startswith("/") else [invalid_value(path, text, "must start with a '/'")]
     for index, segment in enumerate(text[1:].removesuffix("/").split("/")):
         reasons = (

@@ -8,7 +8,12 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apis.autoscaling.conversion import SOURCE_FIELDS
 from kube32_sim.apis.core.pod.validation.resources import validate_container_resource_name
-from kube32_sim.apis.validation import validate_each, validate_optional_enum, validate_required
+from kube32_sim.apis.validation import (
+    validate_each,
+    validate_optional_enum,
+    validate_path_segment_fields,
+    validate_required,
+)
 
 _MAX_WINDOW_SECONDS = 3600
 _MAX_PERIOD_SECONDS = 1800
@@ -36,7 +41,7 @@ def validate_autoscaler(obj: JsonObject, old: JsonObject | None) -> list[FieldEr
             invalid_value(f"{path}.maxReplicas", max_replicas, "must be greater than or equal to `minReplicas`")
         )
     target = spec.get("scaleTargetRef") or {}
-    errors += _validate_reference(target, f"{path}.scaleTargetRef")
+    errors += validate_path_segment_fields(target, f"{path}.scaleTargetRef", "kind", "name")
     if old is None or _get_version_and_kind(target) != _get_version_and_kind(old_spec.get("scaleTargetRef") or {}):
         allow_core_group = target.get("kind") == "ReplicationController"
         errors += _validate_api_version(target, f"{path}.scaleTargetRef", allow_core_group=allow_core_group)
@@ -50,14 +55,6 @@ def validate_autoscaler(obj: JsonObject, old: JsonObject | None) -> list[FieldEr
 
 def _get_version_and_kind(reference: JsonObject) -> tuple[str, str]:
     return reference.get("apiVersion", ""), reference.get("kind", "")
-
-
-def _validate_reference(reference: JsonObject, path: str) -> list[FieldError]:
-    return [
-        error
-        for field in ("kind", "name")
-        for error in validate_required(reference.get(field), names.validate_path_segment, f"{path}.{field}")
-    ]
 
 
 def _validate_api_version(reference: JsonObject, path: str, *, allow_core_group: bool) -> list[FieldError]:
@@ -107,7 +104,7 @@ def _validate_metric(metric: JsonObject, path: str) -> list[FieldError]:
 def _validate_object_source(source: JsonObject, path: str) -> list[FieldError]:
     described = source.get("describedObject") or {}
     target = source.get("target") or {}
-    errors = _validate_reference(described, f"{path}.describedObject")
+    errors = validate_path_segment_fields(described, f"{path}.describedObject", "kind", "name")
     errors += _validate_api_version(described, f"{path}.describedObject", allow_core_group=True)
     errors += _validate_identifier(source, path) + _validate_target(target, f"{path}.target")
     if "value" not in target and "averageValue" not in target:

@@ -5,7 +5,7 @@ Follows upstream's `pkg/registry/rbac/*/policybased`. The RBAC strategies run th
 
 from collections.abc import Iterator, Sequence
 from functools import reduce
-from itertools import chain
+from itertools import chain, islice
 from operator import and_, or_
 
 from kube32_sim.apimachinery import errors
@@ -34,14 +34,9 @@ def find_uncovered_rules(held: Sequence[JsonObject], requested: Sequence[JsonObj
     As in component-helpers' `auth/rbac/validation`, each requested rule is split into subrules with one verb,
     resource and name. A subrule must be covered by a single held rule.
     """
-    missing: list[JsonObject] = []
     index = _RuleIndex(held)
-    for rule in requested:
-        for subrule in index.find_uncovered(rule):
-            missing.append(subrule)
-            if len(missing) == MAX_SUBRULES:
-                return missing
-    return missing
+    missing = chain.from_iterable(map(index.find_uncovered, requested))
+    return list(islice(missing, MAX_SUBRULES))
 
 
 class _RuleIndex:

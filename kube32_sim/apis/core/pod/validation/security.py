@@ -180,7 +180,7 @@ def validate_pod_security(spec: JsonObject, path: str) -> list[FieldError]:
     subpath = f"{path}.securityContext"
     errors: list[FieldError] = []
     for field in ("fsGroup", "runAsUser", "runAsGroup"):
-        errors += _validate_user_or_group_id(security, field, subpath)
+        errors += validate_optional(security.get(field), validate_user_or_group_id, f"{subpath}.{field}")
     for index, group in enumerate(security.get("supplementalGroups") or ()):
         errors += validate_format(group, validate_user_or_group_id, f"{subpath}.supplementalGroups[{index}]")
     if spec.get("shareProcessNamespace") and spec.get("hostPID"):
@@ -209,7 +209,7 @@ def validate_pod_security(spec: JsonObject, path: str) -> list[FieldError]:
 def validate_container_security(security: JsonObject, host_users: bool, path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     for field in ("runAsUser", "runAsGroup"):
-        errors += _validate_user_or_group_id(security, field, path)
+        errors += validate_optional(security.get(field), validate_user_or_group_id, f"{path}.{field}")
     if "procMount" in security:
         errors += validate_optional_enum(security.get("procMount"), ("Default", "Unmasked"), f"{path}.procMount")
         if security["procMount"] == "Unmasked" and host_users:
@@ -228,13 +228,6 @@ def validate_container_security(security: JsonObject, host_users: bool, path: st
                 errors.append(invalid_value(path, formatting.to_go_security_context(security), reason))
     errors += validate_windows_options(security.get("windowsOptions"), f"{path}.windowsOptions")
     return errors + _validate_app_armor(security.get("appArmorProfile"), f"{path}.appArmorProfile")
-
-
-def _validate_user_or_group_id(security: JsonObject, field: str, path: str) -> list[FieldError]:
-    value = security.get(field)
-    if value is None:
-        return []
-    return validate_format(value, validate_user_or_group_id, f"{path}.{field}")
 
 
 def _validate_seccomp(profile: JsonObject | None, path: str) -> list[FieldError]:

@@ -6,6 +6,7 @@ from kube32_sim.apimachinery.errors import FieldError, forbidden_field, format_g
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.integers import MAX_INT32
 from kube32_sim.apimachinery.validation.names import format_range_error
+from kube32_sim.apis.core.pod import REQUIRED
 from kube32_sim.apis.core.pod.resources import compute_qos_class
 from kube32_sim.apis.core.pod.validation import formatting
 from kube32_sim.apis.core.pod.validation.annotations import (
@@ -199,10 +200,9 @@ def _revert_node_constraints(reverted: JsonObject, old: JsonObject) -> list[Fiel
 
 
 def _validate_affinity_only_narrowed(new: JsonObject, old: JsonObject) -> list[FieldError]:
-    field = "requiredDuringSchedulingIgnoredDuringExecution"
-    path = f"spec.affinity.nodeAffinity.{field}.nodeSelectorTerms"
-    terms = (new.get(field) or {}).get("nodeSelectorTerms") or []
-    before = (old.get(field) or {}).get("nodeSelectorTerms") or []
+    path = f"spec.affinity.nodeAffinity.{REQUIRED}.nodeSelectorTerms"
+    terms = (new.get(REQUIRED) or {}).get("nodeSelectorTerms") or []
+    before = (old.get(REQUIRED) or {}).get("nodeSelectorTerms") or []
     if before and len(terms) != len(before):
         reason = "no additions/deletions to non-empty NodeSelectorTerms list are allowed"
         return [invalid_value(path, [formatting.to_go_node_selector_term(term) for term in terms] or None, reason)]
