@@ -6,6 +6,7 @@ from functools import partial
 from itertools import islice
 from typing import NamedTuple
 
+from kube32_controllers.common.util.metadata import build_metadata_patch
 from kube32_controllers.common.util.pod_control import (
     BURST,
     OwnerGetter,
@@ -87,10 +88,8 @@ def has_tracking_finalizer(pod: JsonObject) -> bool:
 
 def build_remove_finalizer_patch(pod: JsonObject) -> Patch:
     """Build a patch that removes the pod's tracking finalizer, with a resourceVersion precondition."""
-    metadata = pod["metadata"]
-    remaining = [finalizer for finalizer in metadata["finalizers"] if finalizer != TRACKING_FINALIZER]
-    patch = {"metadata": {"resourceVersion": metadata["resourceVersion"], "finalizers": remaining or None}}
-    return Patch(PODS, metadata["namespace"], metadata["name"], patch)
+    remaining = [finalizer for finalizer in pod["metadata"]["finalizers"] if finalizer != TRACKING_FINALIZER]
+    return build_metadata_patch(PODS, pod, {"finalizers": remaining or None})
 
 
 def _plan_orphan_cleanup(pods: Iterable[JsonObject], cause: Cause | None = None) -> Iterator[Action]:

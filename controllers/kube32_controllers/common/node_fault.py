@@ -6,13 +6,14 @@ API server therefore agree on it, and it survives a restart.
 
 from collections.abc import Iterable
 
+from kube32_controllers.common.util.metadata import build_metadata_patch
 from kube32_sim.apimachinery.clock.timestamps import MAX_TIME
 from kube32_sim.apimachinery.meta import get_annotations, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause
 from kube32_sim.apis.sim.annotations import FAULT, FAULT_PERIOD, NO_FAULT, FaultPeriod, get_fault_period, parse_fault
 from kube32_sim.client import NODES, Resource
-from kube32_sim.client.runtime.controller import Controller, Lister, Patch, ReconcileResult
+from kube32_sim.client.runtime.controller import Controller, Lister, ReconcileResult
 
 
 def reconcile_fault(node: JsonObject, now: float) -> ReconcileResult:
@@ -38,8 +39,7 @@ def reconcile_fault(node: JsonObject, now: float) -> ReconcileResult:
 
 def _annotate(node: JsonObject, annotations: JsonObject, cause: Cause | None = None) -> ReconcileResult:
     # The resourceVersion keeps the patch from removing a fault that a user has injected in the meantime.
-    metadata = {"resourceVersion": node["metadata"]["resourceVersion"], "annotations": annotations}
-    return ReconcileResult((Patch(NODES, "", get_name(node), {"metadata": metadata}, cause=cause),))
+    return ReconcileResult((build_metadata_patch(NODES, node, {"annotations": annotations}, cause),))
 
 
 class NodeFaultController(Controller):

@@ -10,14 +10,16 @@ Follows `pkg/controller/volume/pvcprotection`, `pkg/controller/volume/pvprotecti
 The rules match Kubernetes.
 """
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 
+from kube32_controllers.common.util.metadata import build_metadata_patch
 from kube32_controllers.common.util.ownership import is_controlled_by
+from kube32_sim.apimachinery.meta import get_phase
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import get_claim_name, is_terminating
 from kube32_sim.apis.core.quota_usage import list_attributes_class_names
 from kube32_sim.client import CLAIMS, PODS, VOLUME_ATTRIBUTES_CLASSES, VOLUMES, Resource
-from kube32_sim.client.runtime.controller import Controller, Lister, Patch, ReconcileResult
+from kube32_sim.client.runtime.controller import Controller, Lister, ReconcileResult
 
 _FINALIZERS = {
     CLAIMS: "kubernetes.io/pvc-protection",
@@ -26,30 +28,26 @@ _FINALIZERS = {
 }
 
 
-def _is_deletion_candidate(resource: Resource, obj: JsonObject | None) -> bool:
-    """Return whether the object is terminating and still has its protection finalizer."""
-    return obj is not None and is_terminating(obj) and _FINALIZERS[resource] in obj["metadata"].get("finalizers", ())
+def _reconcile_finalizer(
+    resource: Resource, obj: JsonObject | None, is_in_use: Callable[[JsonObject], bool]
+) -> ReconcileResult:
+    """Return a result that removes the protection finalizer of a terminating object that is not in use.
 
-
-def _plan_finalizer_removal(resource: Resource, obj: JsonObject) -> ReconcileResult:
-    others = [name for name in obj["metadata"]["finalizers"] if name != _FINALIZERS[resource]]
-    return _plan_finalizers(resource, obj, others)
-
-
-def _plan_finalizer_restoration(resource: Resource, obj: JsonObject | None) -> ReconcileResult:
-    """Return a result that adds the protection finalizer again if a client removed it, as a replace does."""
-    if obj is None or is_terminating(obj):
+    An object that is not terminating gets the finalizer again if a client removed it, as a replace does.
+    """
+    if obj is None:
         return ReconcileResult()
+    protection = _FINALIZERS[resource]
     finalizers = obj["metadata"].get("finalizers", [])
-    if _FINALIZERS[resource] in finalizers:
+    if not is_terminating(obj) and protection not in finalizers:
+        desired = [*finalizers, protection]
+    elif is_terminating(obj) and protection in finalizers and not is_in_use(obj):
+        desired = [name for name in finalizers if name != protection]
+    else:
         return ReconcileResult()
-    return _plan_finalizers(resource, obj, [*finalizers, _FINALIZERS[resource]])
-
-
-def _plan_finalizers(resource: Resource, obj: JsonObject, finalizers: list[str]) -> ReconcileResult:
-    metadata = obj["metadata"]
-    changes = {"uid": metadata["uid"], "resourceVersion": metadata["resourceVersion"], "finalizers": finalizers}
-    return ReconcileResult((Patch(resource, metadata.get("namespace", ""), metadata["name"], {"metadata": changes}),))
+    return ReconcileResult(
+        (build_metadata_patch(resource, obj, {"uid": obj["metadata"]["uid"], "finalizers": desired}),)
+    )
 
 
 def iter_pod_claim_names(pod: JsonObject) -> Iterable[str]:
@@ -108,32 +106,6 @@ def _uses_claim(pod: JsonObject, claim: JsonObject) -> bool:
     return named or (name in iter_pod_claim_names(pod) and is_controlled_by(claim, pod) and not _is_shut_down(pod))
 
 
-def reconcile_claim(claim: JsonObject | None, pods: Iterable[JsonObject]) -> ReconcileResult:
-    """Return a result that removes a terminating claim's protection finalizer if no scheduled pod uses the claim."""
-    if claim is None or not _is_deletion_candidate(CLAIMS, claim):
-        return _plan_finalizer_restoration(CLAIMS, claim)
-    used = any(pod["spec"].get("nodeName") and _uses_claim(pod, claim) for pod in pods)
-    return ReconcileResult() if used else _plan_finalizer_removal(CLAIMS, claim)
-
-
-def reconcile_volume(volume: JsonObject | None) -> ReconcileResult:
-    """Return a result that removes a terminating volume's protection finalizer if the volume is not Bound."""
-    if volume is None or not _is_deletion_candidate(VOLUMES, volume):
-        return _plan_finalizer_restoration(VOLUMES, volume)
-    used = (volume.get("status") or {}).get("phase") == "Bound"
-    return ReconcileResult() if used else _plan_finalizer_removal(VOLUMES, volume)
-
-
-def reconcile_attributes_class(volume_class: JsonObject, users: Iterable[JsonObject]) -> ReconcileResult:
-    """Return a result that removes the protection finalizer of a terminating, unused VolumeAttributesClass.
-
-    `users` holds the claims and volumes that may refer to the class.
-    """
-    name = volume_class["metadata"]["name"]
-    used = any(name in list_attributes_class_names(user) for user in users)
-    return ReconcileResult() if used else _plan_finalizer_removal(VOLUME_ATTRIBUTES_CLASSES, volume_class)
-
-
 class ClaimProtectionController(Controller):
     """Lets a terminating PersistentVolumeClaim be deleted once no pod uses it."""
 
@@ -156,8 +128,12 @@ class ClaimProtectionController(Controller):
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         namespace, _, name = key.partition("/")
-        claim = lister.get(CLAIMS, namespace, name)
-        return reconcile_claim(claim, self._pods.iter_pods(namespace, name, lister))
+
+        def is_in_use(claim: JsonObject) -> bool:
+            pods = self._pods.iter_pods(namespace, name, lister)
+            return any(pod["spec"].get("nodeName") and _uses_claim(pod, claim) for pod in pods)
+
+        return _reconcile_finalizer(CLAIMS, lister.get(CLAIMS, namespace, name), is_in_use)
 
 
 class VolumeProtectionController(Controller):
@@ -169,7 +145,7 @@ class VolumeProtectionController(Controller):
         return (obj["metadata"]["name"],)
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
-        return reconcile_volume(lister.get(VOLUMES, "", key))
+        return _reconcile_finalizer(VOLUMES, lister.get(VOLUMES, "", key), lambda volume: get_phase(volume) == "Bound")
 
 
 class AttributesClassProtectionController(Controller):
@@ -181,7 +157,10 @@ class AttributesClassProtectionController(Controller):
         return (obj["metadata"]["name"],) if resource == VOLUME_ATTRIBUTES_CLASSES else list_attributes_class_names(obj)
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
-        volume_class = lister.get(VOLUME_ATTRIBUTES_CLASSES, "", key)
-        if volume_class is None or not _is_deletion_candidate(VOLUME_ATTRIBUTES_CLASSES, volume_class):
-            return _plan_finalizer_restoration(VOLUME_ATTRIBUTES_CLASSES, volume_class)
-        return reconcile_attributes_class(volume_class, (*lister.list(CLAIMS), *lister.list(VOLUMES)))
+        def is_in_use(volume_class: JsonObject) -> bool:
+            users = (*lister.list(CLAIMS), *lister.list(VOLUMES))
+            return any(key in list_attributes_class_names(user) for user in users)
+
+        return _reconcile_finalizer(
+            VOLUME_ATTRIBUTES_CLASSES, lister.get(VOLUME_ATTRIBUTES_CLASSES, "", key), is_in_use
+        )

@@ -5,6 +5,7 @@ Follows `pkg/controller/servicecidrs` of Kubernetes 1.36.
 
 from collections.abc import Iterable
 
+from kube32_controllers.common.util.metadata import build_metadata_patch
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, parse_time
 from kube32_sim.apimachinery.meta import get_conditions, get_labels, get_name, set_condition
 from kube32_sim.apimachinery.types import JsonObject
@@ -81,9 +82,8 @@ def _is_needed(cidr: JsonObject, lister: Lister) -> bool:
 
 
 def _set_finalizers(cidr: JsonObject, finalizers: list[str], message: str) -> Patch:
-    metadata = {"finalizers": finalizers, "resourceVersion": cidr["metadata"]["resourceVersion"]}
     cause = Cause(COMPONENT, "Protection", message, build_cause_ref("ServiceCIDR", cidr))
-    return Patch(SERVICE_CIDRS, "", get_name(cidr), {"metadata": metadata}, cause=cause)
+    return build_metadata_patch(SERVICE_CIDRS, cidr, {"finalizers": finalizers}, cause)
 
 
 def _report(cidr: JsonObject, condition: JsonObject, now: float) -> tuple[Action, ...]:

@@ -7,6 +7,7 @@ from collections.abc import Callable
 
 import orjson
 
+from kube32_controllers.common.util.metadata import build_metadata_patch
 from kube32_controllers.common.util.ownership import build_controller_reference, is_controlled_by
 from kube32_controllers.common.util.pod_control import compute_template_hash
 from kube32_controllers.common.util.status import build_status_patch
@@ -60,7 +61,7 @@ class RevisionHistory:
         if "deletionTimestamp" in self._owner["metadata"]:
             return []
         if orphans := [item for item in self.revisions if get_controller_of(item) is None]:
-            return [self._build_adoption_patch(item["metadata"]) for item in orphans]
+            return [self._build_adoption_patch(item) for item in orphans]
         name = self.latest["metadata"]["name"]
         if "uid" in self.latest["metadata"]:  # already stored
             if self.latest is self.revisions[-1]:
@@ -98,10 +99,11 @@ class RevisionHistory:
             if get_controller_of(item) is None and matches(item["metadata"].get("labels") or {})
         ]
 
-    def _build_adoption_patch(self, metadata: JsonObject) -> Patch:
-        others = [ref for ref in metadata.get("ownerReferences") or () if ref["uid"] != self._reference["uid"]]
-        changes = {"resourceVersion": metadata["resourceVersion"], "ownerReferences": [*others, self._reference]}
-        return Patch(CONTROLLER_REVISIONS, self._namespace, metadata["name"], {"metadata": changes})
+    def _build_adoption_patch(self, revision: JsonObject) -> Patch:
+        others = [
+            ref for ref in revision["metadata"].get("ownerReferences") or () if ref["uid"] != self._reference["uid"]
+        ]
+        return build_metadata_patch(CONTROLLER_REVISIONS, revision, {"ownerReferences": [*others, self._reference]})
 
     def _build_revision(self, hash_label: str) -> JsonObject:
         template = self._owner["spec"]["template"]

@@ -9,6 +9,7 @@ from dataclasses import replace
 from itertools import islice
 
 from kube32_controllers.common.util.history import RevisionHistory, get_revision_template
+from kube32_controllers.common.util.metadata import build_metadata_patch
 from kube32_controllers.common.util.ownership import MIN_AGE, PodSetController, is_controlled_by
 from kube32_controllers.common.util.pod_control import (
     BURST,
@@ -277,12 +278,10 @@ class _StatefulSetSync:
         if ordinal in self._ordinals and pod.phase == "Pending":
             yield from self._plan_claim_creations(name)
         for claim in self._list_claims(name):
-            metadata = claim["metadata"]
-            references = metadata.get("ownerReferences", [])
+            references = claim["metadata"].get("ownerReferences", [])
             owners = build_claim_owner_references(self._owner, pod.to_partial_object(), references)
             if owners != references:
-                changes = {"resourceVersion": metadata["resourceVersion"], "ownerReferences": owners or None}
-                yield Patch(CLAIMS, self._namespace, metadata["name"], {"metadata": changes})
+                yield build_metadata_patch(CLAIMS, claim, {"ownerReferences": owners or None})
                 spec_changed = self._owner["metadata"].get("generation") != self._status.get("observedGeneration")
                 if spec_changed and ordinal in self._ordinals:
                     yield self._build_events("Update", f"Pod {name}")[0]

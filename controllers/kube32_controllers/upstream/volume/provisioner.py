@@ -6,6 +6,7 @@ Both are separate projects: rancher/local-path-provisioner and kubernetes-csi/ex
 import zlib
 from collections.abc import Iterator
 
+from kube32_controllers.common.util.metadata import build_metadata_patch
 from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
@@ -13,7 +14,7 @@ from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apis.csi import PROVISIONED_BY, describe_ignored_input, get_csi_driver_name, get_driver_name
 from kube32_sim.apis.default_classes import LOCAL_PROVISIONER
 from kube32_sim.client import CSI_NODES, NODES, VOLUME_ATTRIBUTES_CLASSES, VOLUMES, Resource
-from kube32_sim.client.runtime.controller import Action, Create, Delete, Emit, Lister, Patch, build_object_reference
+from kube32_sim.client.runtime.controller import Action, Create, Delete, Emit, Lister, build_object_reference
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL
 from kube32_sim.scheduler.interface import SELECTED_NODE
 from kube32_sim.scheduler.kubernetes.constraints import parse_node_term
@@ -134,9 +135,7 @@ def plan_volume_deletion(volume: JsonObject) -> Iterator[Action]:
 
 def plan_sidecar_finalizer_removal(resource: Resource, obj: JsonObject) -> Iterator[Action]:
     """Yield a patch that removes the finalizers of CSI sidecars, which objects from a real cluster's snapshot have."""
-    metadata = obj["metadata"]
-    finalizers = metadata.get("finalizers", [])
+    finalizers = obj["metadata"].get("finalizers", [])
     others = [name for name in finalizers if not name.startswith(_SIDECAR_FINALIZER_PREFIXES)]
     if others != finalizers:
-        changes = {"resourceVersion": metadata["resourceVersion"], "finalizers": others}
-        yield Patch(resource, "", metadata["name"], {"metadata": changes})
+        yield build_metadata_patch(resource, obj, {"finalizers": others})
