@@ -141,11 +141,6 @@ def has_never_had_status(node: JsonObject) -> bool:
     return not condition or condition.get("message") == _NEVER_POSTED
 
 
-def _build_conditions_update(node: JsonObject, conditions: Sequence[JsonObject], cause: Cause) -> Update:
-    status = {**(node.get("status") or {}), "conditions": list(conditions)}
-    return Update(NODES, "", {**node, "status": status}, "status", cause)
-
-
 def build_node_cause(node: JsonObject, reason: str, message: str) -> Cause:
     return Cause(COMPONENT, reason, message, build_cause_ref("Node", node))
 
@@ -178,7 +173,8 @@ def build_unknown_status_update(
     if not observed.has_had_lease:
         reason = "LeaseMissing"
         message = f"node {get_name(node)} has no Lease in namespace {LEASE_NAMESPACE}, and its heartbeat is overdue"
-    return _build_conditions_update(node, conditions, build_node_cause(node, reason, message))
+    status = {**(node.get("status") or {}), "conditions": conditions}
+    return Update(NODES, "", {**node, "status": status}, "status", build_node_cause(node, reason, message))
 
 
 @dataclass(slots=True)

@@ -6,7 +6,7 @@ These are pods whose node has been missing for 40 s, terminating pods without a 
 12,500. The keys are `node/NAME`, `pod/NAMESPACE/NAME` and `finished`.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from heapq import nsmallest
 
 from kube32_controllers.common.util.pod_conditions import build_disruption_condition, with_condition
@@ -41,53 +41,46 @@ def plan_orphaned_pod_cleanup(pods: Iterable[JsonObject], missing_since: float, 
         return ReconcileResult((), due)
     actions: list[Action] = []
     for pod in bound:
-        if not is_finished(pod):  # Fail the pod first, so that a Job sees how it ended.
-            target = build_disruption_condition(REASON, MESSAGE, format_rfc3339(now), pod["metadata"].get("generation"))
-            conditions = with_condition(pod.get("status") or {}, target)["conditions"]
-            actions.append(build_failed_status_patch(pod, conditions=conditions))
-        if not _is_force_deleted(pod):
-            node = pod["spec"]["nodeName"]
-            actions.append(
-                _build_force_deletion(pod, "NodeGone", f"its node {node} no longer exists", ObjectRef("Node", "", node))
-            )
+        target = build_disruption_condition(REASON, MESSAGE, format_rfc3339(now), pod["metadata"].get("generation"))
+        conditions = with_condition(pod.get("status") or {}, target)["conditions"]
+        node = pod["spec"]["nodeName"]
+        cause = Cause(COMPONENT, "NodeGone", f"its node {node} no longer exists", ObjectRef("Node", "", node))
+        actions += plan_force_deletion(pod, cause, conditions=conditions)
     return ReconcileResult(tuple(actions))
 
 
-def _is_force_deleted(pod: JsonObject) -> bool:
-    """Return whether the pod is terminating with a grace period of zero."""
-    return is_terminating(pod) and pod["metadata"].get("deletionGracePeriodSeconds") == 0
+def plan_force_deletion(pod: JsonObject, cause: Cause, **status: object) -> Iterator[Action]:
+    """Yield the actions that delete a pod with a grace period of zero, unless that has been done.
 
-
-def build_failed_status_patch(pod: JsonObject, **status: object) -> Patch:
-    """Build the patch that marks a pod as Failed in place of its kubelet, and sets the given status fields."""
+    A pod that has not finished is first marked as Failed in place of its kubelet, and gets the given status fields. A
+    Job then sees how the pod ended, and a controller that keeps its finalizer until then can remove it.
+    """
     metadata = pod["metadata"]
-    status |= {"phase": "Failed", "observedGeneration": metadata.get("generation")}
-    # The UID guards against a recreated pod of the same name.
-    patch = {"metadata": {"uid": metadata["uid"]}, "status": status}
-    return Patch(PODS, metadata["namespace"], metadata["name"], patch, "status")
-
-
-def _build_force_deletion(pod: JsonObject, reason: str, message: str, trigger: ObjectRef | None = None) -> Delete:
-    metadata = pod["metadata"]
-    cause = Cause(COMPONENT, reason, message, trigger)
-    return Delete(PODS, metadata["namespace"], metadata["name"], metadata["uid"], grace_period_seconds=0, cause=cause)
+    if not is_finished(pod):
+        status |= {"phase": "Failed", "observedGeneration": metadata.get("generation")}
+        # The UID guards against a recreated pod of the same name.
+        patch = {"metadata": {"uid": metadata["uid"]}, "status": status}
+        yield Patch(PODS, metadata["namespace"], metadata["name"], patch, "status")
+    if not is_terminating(pod) or metadata.get("deletionGracePeriodSeconds") != 0:
+        yield Delete(
+            PODS, metadata["namespace"], metadata["name"], metadata["uid"], grace_period_seconds=0, cause=cause
+        )
 
 
 def plan_unscheduled_pod_cleanup(pod: JsonObject | None) -> ReconcileResult:
     """Return a result that fails and force-deletes the pod if it is terminating and unscheduled."""
     if pod is None or not is_terminating(pod) or pod["spec"].get("nodeName"):
         return ReconcileResult()
-    # A controller may keep its finalizer on the pod until the pod has finished.
-    actions: list[Action] = [] if is_finished(pod) else [build_failed_status_patch(pod)]
-    if not _is_force_deleted(pod):
-        actions.append(_build_force_deletion(pod, "NeverBound", "the pod was terminating and had no node"))
-    return ReconcileResult(tuple(actions))
+    cause = Cause(COMPONENT, "NeverBound", "the pod was terminating and had no node")
+    return ReconcileResult(tuple(plan_force_deletion(pod, cause)))
 
 
 def plan_terminated_pod_cleanup(excess: Iterable[JsonObject], threshold: int) -> ReconcileResult:
     """Return a result that force-deletes the pods in `excess`. `threshold` is used only in the cause's message."""
-    reason = f"the pod has finished, and the cluster has more than {threshold} finished pods"
-    return ReconcileResult(tuple(_build_force_deletion(pod, "TooManyEnded", reason) for pod in excess))
+    cause = Cause(
+        COMPONENT, "TooManyEnded", f"the pod has finished, and the cluster has more than {threshold} finished pods"
+    )
+    return ReconcileResult(tuple(action for pod in excess for action in plan_force_deletion(pod, cause)))
 
 
 def _rank_for_deletion(pod: JsonObject) -> _Rank:

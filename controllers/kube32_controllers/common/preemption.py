@@ -11,7 +11,11 @@ from kube32_controllers.common.scheduler import (
     build_unschedulable_actions,
     build_unschedulable_condition,
 )
-from kube32_controllers.common.util.pod_conditions import build_disruption_condition, with_condition
+from kube32_controllers.common.util.pod_conditions import (
+    build_disruption_condition,
+    build_pod_condition_update,
+    with_condition,
+)
 from kube32_sim.apimachinery.meta import get_annotations, get_namespaced_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
@@ -67,13 +71,12 @@ def plan_preemptions(
 def _plan_eviction(victim: JsonObject, preemptor: JsonObject, node: str, now: str) -> tuple[Action, ...]:
     """Return the actions that delete the pod `victim` to make room for `preemptor` on `node`."""
     metadata = victim["metadata"]
-    status = victim.get("status") or {}
     target = build_disruption_condition("PreemptionByScheduler", PREEMPTING, now, metadata.get("generation"))
     message = f"Preempted by pod {preemptor['metadata']['uid']} on node {node}"
     text = f"the pod was preempted to make room on {node} for the higher-priority pod {get_namespaced_name(preemptor)}"
     cause = Cause(COMPONENT, "Preempted", text, trigger=build_cause_ref("Pod", preemptor))
     return (
-        _build_status_update(victim, with_condition(status, target)),
+        build_pod_condition_update(victim, target),
         Delete(PODS, metadata["namespace"], metadata["name"], metadata["uid"], cause=cause),
         Emit(build_object_reference("v1", "Pod", victim), "Normal", "Preempted", message, COMPONENT),
     )

@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from copy import deepcopy
 from dataclasses import dataclass, field
 
-from kube32_controllers.common.util.pod_conditions import with_condition
+from kube32_controllers.common.util.pod_conditions import build_pod_condition_update
 from kube32_sim.apimachinery.meta import (
     find_condition,
     get_conditions,
@@ -31,7 +31,6 @@ from kube32_sim.client.runtime.controller import (
     ReconcileResult,
     SweepError,
     SweepingController,
-    Update,
     build_object_reference,
 )
 from kube32_sim.scheduler.cache import PodInfo, get_scheduled_condition, needs_scheduling
@@ -121,12 +120,10 @@ def build_unschedulable_actions(
     new = build_unschedulable_condition(message, now, pod["metadata"].get("generation")) | {"reason": reason}
     if all(old.get(key) == value for key, value in new.items() if key != "lastTransitionTime"):
         return (event,)
-    status = with_condition(pod.get("status") or {}, new)
     # Record only the first failure for `why`, even if the message changes.
     repeated = old.get("reason") == reason
     cause = None if repeated else Cause(COMPONENT, "FailedScheduling", placement=Placement("", message=message))
-    update = Update(PODS, pod["metadata"]["namespace"], {**pod, "status": status}, subresource="status", cause=cause)
-    return update, event
+    return build_pod_condition_update(pod, new, cause), event
 
 
 def get_retry_period(tries: int, waiting: int, interval: float) -> float:

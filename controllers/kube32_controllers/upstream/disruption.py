@@ -6,7 +6,7 @@ Follows `pkg/controller/disruption` of Kubernetes 1.36.
 from collections.abc import Iterable
 
 from kube32_controllers.common.disruption import COMPONENT, DELETION_TIMEOUT, DisruptionController
-from kube32_controllers.common.util.pod_conditions import with_condition
+from kube32_controllers.common.util.pod_conditions import build_pod_condition_update
 from kube32_controllers.common.util.pod_control import WorkloadKey
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, parse_optional_time
 from kube32_sim.apimachinery.meta import get_conditions, get_name
@@ -67,5 +67,4 @@ def _build_disruption_reset(pod: JsonObject, now: float) -> Update:
         "observedGeneration": pod["metadata"].get("generation"),
     }
     cause = Cause(COMPONENT, "NotDeleted", "the pod was marked for disruption, but was not deleted")
-    updated = {**pod, "status": with_condition(pod["status"], condition)}
-    return Update(PODS, pod["metadata"]["namespace"], updated, "status", cause)
+    return build_pod_condition_update(pod, condition, cause)

@@ -25,9 +25,12 @@ from kube32_controllers.common.node_monitor import (
     is_marked_unknown,
     is_self_reported,
 )
-from kube32_controllers.common.pod_garbage_collector import build_failed_status_patch
-from kube32_controllers.common.util.pod_conditions import TAINT_EVICTION, build_disruption_condition, with_condition
-from kube32_controllers.common.util.pod_control import build_pod_deletion
+from kube32_controllers.common.pod_garbage_collector import plan_force_deletion
+from kube32_controllers.common.util.pod_conditions import (
+    TAINT_EVICTION,
+    build_disruption_condition,
+    build_pod_condition_update,
+)
 from kube32_controllers.upstream.node_zones import ZoneRateLimiter
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, parse_optional_time
 from kube32_sim.apimachinery.meta import find_condition, get_conditions, get_labels, get_name
@@ -52,7 +55,6 @@ from kube32_sim.client.runtime.controller import (
     Lister,
     Patch,
     ReconcileResult,
-    Update,
     build_object_reference,
 )
 from kube32_sim.storage.objects import StoredObject
@@ -101,11 +103,6 @@ def has_out_of_service_taint(node: JsonObject) -> bool:
 
 def _get_heartbeat_time(node: JsonObject) -> str | None:
     return find_condition(node, "Ready").get("lastHeartbeatTime")
-
-
-def _build_pod_condition_update(pod: JsonObject, condition: JsonObject) -> Update:
-    status = with_condition(pod.get("status") or {}, condition)
-    return Update(PODS, pod["metadata"]["namespace"], {**pod, "status": status}, "status")
 
 
 class NodeMonitor(NodeMonitorBase):
@@ -195,9 +192,7 @@ def _mark_pods_not_ready(pods: Iterable[JsonObject], lost_at: float, now: float)
     for pod in pods:
         old = pod_state.find_true_ready_condition(pod)
         if old is not None and (parse_optional_time(old.get("lastTransitionTime")) or 0) <= lost_at:
-            yield _build_pod_condition_update(
-                pod, {**old, "status": "False", "lastTransitionTime": format_rfc3339(now)}
-            )
+            yield build_pod_condition_update(pod, {**old, "status": "False", "lastTransitionTime": format_rfc3339(now)})
             yield Emit(
                 build_object_reference("v1", "Pod", pod), "Warning", "NodeNotReady", "Node is not ready", COMPONENT
             )
@@ -360,7 +355,8 @@ class TaintEvictionController(Controller):
             uid = pod["metadata"]["uid"]
             if pod_state.is_terminating(pod):
                 if out_of_service:
-                    actions += _plan_force_deletion(pod, node)
+                    message = f"the pod was terminating, and node {key} is out of service"
+                    actions += plan_force_deletion(pod, build_node_cause(node, "NodeUnreachable", message))
                 if uid in kept:
                     new[uid] = kept[uid]
                 continue
@@ -418,18 +414,6 @@ def _get_binding_time(pod: JsonObject) -> float:
     return parse_optional_time(scheduled.get("lastTransitionTime") or pod["metadata"].get("creationTimestamp")) or 0.0
 
 
-def _plan_force_deletion(pod: JsonObject, node: JsonObject) -> Iterator[Action]:
-    """Yield the actions that fail and remove a terminating pod on an out-of-service node."""
-    meta = pod["metadata"]
-    if not pod_state.is_finished(pod):
-        yield build_failed_status_patch(pod)
-    if meta.get("deletionGracePeriodSeconds") != 0:
-        message = f"the pod was terminating, and node {get_name(node)} is out of service"
-        yield replace(
-            build_pod_deletion(pod, build_node_cause(node, "NodeUnreachable", message)), grace_period_seconds=0
-        )
-
-
 def _build_eviction_event(reference: JsonObject, action: str) -> Emit:
     message = f"{action} Pod {reference['namespace']}/{reference['name']}"
     return Emit(reference, "Normal", "TaintManagerEviction", message, EVICTION_COMPONENT)
@@ -447,7 +431,7 @@ def _plan_eviction(pod: JsonObject, node: JsonObject, taint_key: str, now: float
         format_rfc3339(now),
         metadata.get("generation"),
     )
-    yield _build_pod_condition_update(pod, target)
+    yield build_pod_condition_update(pod, target)
     yield Delete(
         PODS,
         metadata["namespace"],

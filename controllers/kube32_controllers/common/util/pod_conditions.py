@@ -3,6 +3,9 @@
 from kube32_sim.apimachinery.clock.timestamps import parse_optional_time
 from kube32_sim.apimachinery.meta import find_condition, set_condition
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.causes import Cause
+from kube32_sim.client import PODS
+from kube32_sim.client.runtime.controller import Update
 
 TAINT_EVICTION = "DeletionByTaintManager"
 
@@ -15,6 +18,11 @@ def with_condition(status: JsonObject, condition: JsonObject) -> JsonObject:
     updated = dict(status)
     set_condition(updated, condition)
     return updated
+
+
+def build_pod_condition_update(pod: JsonObject, condition: JsonObject, cause: Cause | None = None) -> Update:
+    status = with_condition(pod.get("status") or {}, condition)
+    return Update(PODS, pod["metadata"]["namespace"], {**pod, "status": status}, "status", cause)
 
 
 def build_disruption_condition(reason: str, message: str, now: str, generation: int | None = None) -> JsonObject:

@@ -253,11 +253,13 @@ def _calculate_status(
     if outcome is not None and not observed.active and not observed.terminating:
         final = "Failed" if outcome.kind == "FailureTarget" else "Complete"
         conditions = ensure_condition(conditions, final, "True", outcome.reason, outcome.message, now)
-        if final == "Complete" and tally.succeeded > job["spec"].get("completions", tally.succeeded):
-            message = "Too many succeeded pods running after completion count reached"
-            events.append(Emit(reference, "Warning", "TooManySucceededPods", message, COMPONENT))
-        events.append(_build_finished_event(reference, outcome))
-        if final == "Complete":
+        if final == "Failed":
+            events.append(Emit(reference, "Warning", outcome.reason, outcome.message, COMPONENT))
+        else:
+            if tally.succeeded > job["spec"].get("completions", tally.succeeded):
+                message = "Too many succeeded pods running after completion count reached"
+                events.append(Emit(reference, "Warning", "TooManySucceededPods", message, COMPONENT))
+            events.append(Emit(reference, "Normal", "Completed", "Job completed", COMPONENT))
             status["completionTime"] = format_rfc3339(now)
     if conditions:
         status["conditions"] = conditions
@@ -278,9 +280,3 @@ def _update_suspended_condition(
         return conditions, [Emit(reference, "Normal", "Resumed", "Job resumed", COMPONENT)]
     conditions = ensure_condition(conditions, "Suspended", "True", "JobSuspended", "Job suspended", now)
     return conditions, [Emit(reference, "Normal", "Suspended", "Job suspended", COMPONENT)]
-
-
-def _build_finished_event(reference: JsonObject, outcome: JobOutcome) -> Emit:
-    if outcome.kind == "FailureTarget":
-        return Emit(reference, "Warning", outcome.reason, outcome.message, COMPONENT)
-    return Emit(reference, "Normal", "Completed", "Job completed", COMPONENT)
