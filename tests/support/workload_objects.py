@@ -102,6 +102,10 @@ class FakeLister:
                 return obj
         return None
 
+    def get_by_key(self, resource, key):
+        namespace, _, name = key.rpartition("/")
+        return self.get(resource, namespace, name)
+
     def select(self, resource, namespace, selector=EVERYTHING):
         return [obj for obj in map(FakeLazyObject, self.list(resource, namespace)) if selector.matches(obj.labels)]
 

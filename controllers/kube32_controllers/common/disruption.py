@@ -287,8 +287,7 @@ class DisruptionController(Controller):
         return [get_namespaced_name(budget) for budget in budgets if _parse_selector(budget).matches(labels)]
 
     def prepare(self, key: str, lister: Lister) -> Iterable[object]:
-        namespace, _, name = key.partition("/")
-        budget = lister.get(BUDGETS, namespace, name)
+        budget = lister.get_by_key(BUDGETS, key)
         if budget is None:
             return ()
         return prefetch_summaries(lister.list_changed(_get_scope(budget)), summarize_pod)

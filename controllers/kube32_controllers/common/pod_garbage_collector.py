@@ -139,8 +139,7 @@ class PodGarbageCollector(Controller):
         if kind == "finished":
             return plan_terminated_pod_cleanup(self._iter_excess_pods(lister), self._terminated_threshold)
         if kind == "pod":
-            namespace, _, name = rest.partition("/")
-            return plan_unscheduled_pod_cleanup(lister.get(PODS, namespace, name))
+            return plan_unscheduled_pod_cleanup(lister.get_by_key(PODS, rest))
         if lister.exists(NODES, "", rest):
             self._missing_since.pop(rest, None)
             return ReconcileResult()

@@ -53,8 +53,7 @@ def plan_preemptions(
     annotations that a victim gets before it is deleted.
     """
     for key in decision.victims + decision.displaced:
-        namespace, _, name = key.partition("/")
-        victim = lister.get(PODS, namespace, name)
+        victim = lister.get_by_key(PODS, key)
         if victim is None or is_terminating(victim) or is_finished(victim):
             continue
         if victim["spec"].get("nodeName") or key in assumed:

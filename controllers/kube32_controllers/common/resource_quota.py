@@ -115,14 +115,12 @@ class ResourceQuotaController(AllResourcesController):
             self._quotas.pop(stored.namespace, None)
 
     def prepare(self, key: str, lister: Lister) -> Iterator[object]:
-        namespace, _, name = key.partition("/")
-        if (quota := lister.get(QUOTAS, namespace, name)) is not None:
+        if (quota := lister.get_by_key(QUOTAS, key)) is not None:
             for group_resource, objects in self._list_counted_objects(quota, lister).items():
                 yield from prefetch_summaries(objects, get_usage_summarizer(group_resource))
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
-        namespace, _, name = key.partition("/")
-        quota = lister.get(QUOTAS, namespace, name)
+        quota = lister.get_by_key(QUOTAS, key)
         if quota is None:
             return ReconcileResult()
         usages = {}

@@ -309,8 +309,7 @@ class Scheduler(SweepingController):
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         info = self.cache.waiting.get(key)
-        namespace, _, name = key.partition("/")
-        pod = lister.get(PODS, namespace, name)
+        pod = lister.get_by_key(PODS, key)
         if info is None or pod is None or pod["metadata"].get("uid", "") != info.uid:
             return ReconcileResult()  # The pod was bound, deleted or replaced.
         if self._is_held_back(pod):

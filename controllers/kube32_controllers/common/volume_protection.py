@@ -141,9 +141,6 @@ class VolumeProtectionController(Controller):
 
     watches = (VOLUMES,)
 
-    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
-        return (obj["metadata"]["name"],)
-
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         return _reconcile_finalizer(VOLUMES, lister.get(VOLUMES, "", key), lambda volume: get_phase(volume) == "Bound")
 

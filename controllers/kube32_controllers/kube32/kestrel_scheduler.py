@@ -114,7 +114,7 @@ class KestrelScheduler(BoardScheduler):
         actions: tuple[Action, ...] = ()
         # A requeued victim gets no message, because it would then count as tried.
         has_outdated_message = info.message not in ("", VICTIMS_GO_FIRST) and self.algorithm.schedule(info).node
-        if has_outdated_message and (pod := lister.get(PODS, *key.split("/"))):
+        if has_outdated_message and (pod := lister.get_by_key(PODS, key)):
             actions = build_unschedulable_actions(pod, VICTIMS_GO_FIRST, self._get_failure_time(format_rfc3339(now)))
         return ReconcileResult(actions, now + self._interval)
 

@@ -112,8 +112,7 @@ class Kube32Scheduler(BoardScheduler):
         ]
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
-        namespace, _, name = key.partition("/")
-        pod = lister.get(PODS, namespace, name)
+        pod = lister.get_by_key(PODS, key)
         if pod is not None and pod["spec"].get("nodeName"):
             return ReconcileResult(self._plan_reclaim(pod, format_rfc3339(now)))
         return super().reconcile(key, lister, now)

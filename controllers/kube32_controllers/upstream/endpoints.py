@@ -153,8 +153,7 @@ class EndpointsController(Controller):
             yield f"{namespace}/{get_labels(obj).get(SERVICE_LABEL, '')}"
 
     def prepare(self, key: str, lister: Lister) -> Iterator[object]:
-        namespace, _, name = key.partition("/")
-        if (service := lister.get(SERVICES, namespace, name)) is not None:
+        if (service := lister.get_by_key(SERVICES, key)) is not None:
             yield from self._get_endpoint_cache(service, lister).refresh(lister)
             if is_topology_aware(service):
                 yield from prefetch_summaries(lister.select(NODES, ""), summarize_node)

@@ -65,8 +65,7 @@ class UpstreamScheduler(Scheduler):
         yield from super().sweep(lister, now)
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
-        namespace, _, name = key.partition("/")
-        pod = lister.get(PODS, namespace, name)
+        pod = lister.get_by_key(PODS, key)
         result = self._reconcile_pod(key, pod, lister, now)
         component = COMPONENT
         if pod is not None and self.cache.model.scheduler_names != SCHEDULER_NAMES:

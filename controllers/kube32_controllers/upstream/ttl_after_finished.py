@@ -43,6 +43,5 @@ class TTLAfterFinishedController(Controller):
             yield f"{obj['metadata']['namespace']}/{obj['metadata']['name']}"
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
-        namespace, _, name = key.partition("/")
-        job = lister.get(JOBS, namespace, name)
+        job = lister.get_by_key(JOBS, key)
         return ReconcileResult() if job is None else reconcile_ttl(job, now)

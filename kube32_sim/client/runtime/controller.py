@@ -9,6 +9,7 @@ from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Protocol
 
+from kube32_sim.apimachinery.meta import get_namespace_and_name
 from kube32_sim.apimachinery.selectors import EVERYTHING, LabelSelector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause
@@ -164,6 +165,9 @@ class Lister(Protocol):
 
     def get(self, resource: Resource, namespace: str, name: str) -> JsonObject | None: ...
 
+    def get_by_key(self, resource: Resource, key: str) -> JsonObject | None:
+        """Return the object whose key is `namespace/name`, or `name` if it is cluster-scoped."""
+
     def exists(self, resource: Resource, namespace: str, name: str) -> bool:
         """Return whether an object exists, without decoding it."""
 
@@ -223,9 +227,13 @@ class Controller(Protocol):
     source: StoreLister | None = None
     is_housekeeping: bool = False
 
-    @abstractmethod
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
-        """Return the keys to reconcile after a watched object is added, changed or deleted."""
+        """Return the keys to reconcile after a watched object is added, changed or deleted.
+
+        The default is the object's own key, which suits a controller that watches only the resource that it reconciles.
+        """
+        namespace, name = get_namespace_and_name(obj)
+        return (f"{namespace}/{name}" if namespace else name,)
 
     @abstractmethod
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:

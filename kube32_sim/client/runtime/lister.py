@@ -51,6 +51,10 @@ class StoreLister:
         stored = self._store.get(resource.group_resource, f"{namespace}/{name}" if namespace else name)
         return None if stored is None else stored.get_object()
 
+    def get_by_key(self, resource: Resource, key: str) -> JsonObject | None:
+        stored = self._store.get(resource.group_resource, key)
+        return None if stored is None else stored.get_object()
+
     def exists(self, resource: Resource, namespace: str, name: str) -> bool:
         return self._store.get(resource.group_resource, f"{namespace}/{name}" if namespace else name) is not None
 

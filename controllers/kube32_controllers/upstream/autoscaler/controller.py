@@ -198,8 +198,7 @@ class AutoscalerController(Controller):
         return self._read_usage
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
-        namespace, name = key.split("/")
-        autoscaler = lister.get(AUTOSCALERS, namespace, name)
+        autoscaler = lister.get_by_key(AUTOSCALERS, key)
         if autoscaler is None:
             self._latest.pop(key, None)
             return ReconcileResult()

@@ -3,14 +3,12 @@
 Follows `pkg/controller/certificates/cleaner` of Kubernetes 1.36.
 """
 
-from collections.abc import Iterable
-
 from kube32_controllers.upstream.certificates.requests import COMPONENT, KIND, is_issued
 from kube32_sim.apimachinery.clock.timestamps import parse_time
-from kube32_sim.apimachinery.meta import find_condition, get_name
+from kube32_sim.apimachinery.meta import find_condition
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
-from kube32_sim.client import SIGNING_REQUESTS, Resource
+from kube32_sim.client import SIGNING_REQUESTS
 from kube32_sim.client.runtime.controller import Controller, Delete, Lister, ReconcileResult
 
 FINISHED_TTL = 3600.0  # seconds
@@ -33,9 +31,6 @@ class CleanerController(Controller):
     """Deletes a request an hour after it was issued, denied or failed, and otherwise after a day."""
 
     watches = (SIGNING_REQUESTS,)
-
-    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
-        return (get_name(obj),)
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         csr = lister.get(SIGNING_REQUESTS, "", key)

@@ -4,7 +4,7 @@ Follows `pkg/controller/certificates/signer` and `pkg/controller/certificates/au
 """
 
 import base64
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from typing import cast
 
 from cryptography import x509
@@ -21,11 +21,10 @@ from kube32_controllers.upstream.certificates.requests import (
     with_request_condition,
 )
 from kube32_sim.apimachinery.clock.timestamps import to_datetime
-from kube32_sim.apimachinery.meta import find_condition, get_name
+from kube32_sim.apimachinery.meta import find_condition
 from kube32_sim.apimachinery.mock_defenses.unmocked import timedelta
-from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
-from kube32_sim.client import SIGNING_REQUESTS, Resource
+from kube32_sim.client import SIGNING_REQUESTS
 from kube32_sim.client.runtime.controller import Controller, Lister, ReconcileResult, Update
 
 MAX_LIFETIME = timedelta(days=365)  # upstream's --cluster-signing-duration
@@ -49,9 +48,6 @@ class SigningController(Controller):
         self._ca = x509.load_pem_x509_certificate(certificate)
         self._key = cast(EllipticCurvePrivateKey, serialization.load_pem_private_key(key, None))
         self._real_now = real_now
-
-    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
-        return (get_name(obj),)
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         csr = lister.get(SIGNING_REQUESTS, "", key)

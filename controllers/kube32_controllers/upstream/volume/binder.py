@@ -77,8 +77,7 @@ class PersistentVolumeBinder(Controller):
             # A claim that has just been bound no longer needs the other volumes that were reserved for it.
             reserved = _list_reserved_volume_keys(obj, lister) if key in self._pending else []
             return key, f"/{spec['volumeName']}", *reserved
-        namespace, name = key.split("/")
-        if lister.get(CLAIMS, namespace, name):
+        if lister.get_by_key(CLAIMS, key):
             return (key,)
         # The claim was deleted before its binding completed, so only the volume records the binding.
         return key, *_list_reserved_volume_keys(obj, lister)

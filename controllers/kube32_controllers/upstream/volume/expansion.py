@@ -46,11 +46,8 @@ class VolumeExpander(Controller):
     def __init__(self) -> None:
         self._requests: dict[str, int] = {}  # the last request of each claim that is too small, in bytes
 
-    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
-        return [get_namespaced_name(obj)]
-
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
-        claim = lister.get(CLAIMS, *key.split("/"))
+        claim = lister.get_by_key(CLAIMS, key)
         if claim is None or not _needs_expansion(claim):
             self._requests.pop(key, None)
             return ReconcileResult()
