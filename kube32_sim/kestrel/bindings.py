@@ -46,10 +46,6 @@ class Bindings:
         self._pods_on: dict[str, dict[str, Pod]] = {}
         self._sorted_pods: dict[str, list[Pod]] = {}
 
-    def add_node(self, node: Node) -> None:
-        self.table.put(node)
-        self._pods_on[node.name] = {}
-
     def put_node(self, node: Node) -> None:
         """Add or replace a node, subtracting the requests of its bound pods from `node.free`.
 

@@ -6,6 +6,7 @@ The Kestrel contract fixes the random number generator, so workloads are reprodu
 import hashlib
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
+from functools import cache, partial
 from typing import Any
 
 from kube32_sim.kestrel.models import NODE, ZONE, Labels, Node, PodSpec, Term, build_request
@@ -80,9 +81,9 @@ def generate_nodes(params: NodeParams) -> Iterator[Node]:
 def generate_pods(params: PodParams) -> Iterator[tuple[str, PodSpec]]:
     """Yield each pod's name and spec, drawing its group, CPU, memory and priority in that order."""
     draw = LcgRandom(params.seed).draw
-    groups = GroupTerms(params.prefix)
+    get_group_terms = cache(partial(_build_group_terms, params.prefix))
     for index in range(params.count):
-        labels, affinity, anti = groups.get(draw(params.groups))
+        labels, affinity, anti = get_group_terms(draw(params.groups))
         amounts = (1 + draw(params.cpu), 1 + draw(params.mem))
         priority = params.priorities[draw(len(params.priorities))]
         yield f"{params.prefix}-{index}", PodSpec(build_request(amounts), priority, labels, affinity, anti)
@@ -99,25 +100,15 @@ class LcgRandom:
         return (self._state >> 33) % below
 
 
-class GroupTerms:
-    """Cache of the labels and the affinity and anti-affinity terms of each group of generated pods."""
-
-    def __init__(self, prefix: str) -> None:
-        self._prefix = prefix
-        self._cache: dict[int, tuple[Labels, tuple[Term, ...], tuple[Term, ...]]] = {}
-
-    def get(self, group: int) -> tuple[Labels, tuple[Term, ...], tuple[Term, ...]]:
-        """Return a group's labels, affinity terms and anti-affinity terms."""
-        terms = self._cache.get(group)
-        if terms is None:
-            labels = (("app", f"{self._prefix}-g{group}"),)
-            affinity, anti_affinity = _TOPOLOGIES[group % len(_TOPOLOGIES)]
-            terms = self._cache[group] = (
-                labels,
-                tuple(Term(labels, topology) for topology in affinity),
-                tuple(Term(labels, topology) for topology in anti_affinity),
-            )
-        return terms
+def _build_group_terms(prefix: str, group: int) -> tuple[Labels, tuple[Term, ...], tuple[Term, ...]]:
+    """Return a group's labels, affinity terms and anti-affinity terms."""
+    labels = (("app", f"{prefix}-g{group}"),)
+    affinity, anti_affinity = _TOPOLOGIES[group % len(_TOPOLOGIES)]
+    return (
+        labels,
+        tuple(Term(labels, topology) for topology in affinity),
+        tuple(Term(labels, topology) for topology in anti_affinity),
+    )
 
 
 def compute_fingerprint(values: Iterable[tuple[str, str]]) -> str:

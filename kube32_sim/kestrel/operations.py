@@ -1,6 +1,8 @@
 """Run a list of Kestrel operations against a new, empty cluster."""
 
 from collections.abc import Callable, Sequence
+from contextlib import suppress
+from decimal import Decimal
 from typing import Any
 
 from kube32_sim.kestrel import generator
@@ -22,7 +24,6 @@ NO_NODE = "error: no such node"
 NO_POD = "error: no such pod"
 UNSCHEDULABLE = "error: unschedulable"
 
-DIGITS_PER_CHUNK = 4000
 MAX_BULK_NODES = 200_000
 MAX_BULK_PODS = 1_000_000
 MAX_PREFIX_CHARACTERS = 100_000_000  # in all the names of one bulk operation
@@ -73,13 +74,11 @@ def count_steps(operations: Sequence[Any]) -> int:
 
 def _count_operation_steps(operation: Any) -> int:
     if isinstance(operation, list) and len(operation) == 2:
-        try:
+        with suppress(InvalidSpecError):
             if operation[0] == "bulk_nodes":
                 return max(1, generator.parse_node_params(operation[1]).count)
             if operation[0] == "bulk_submit":
                 return max(1, generator.parse_pod_params(operation[1]).count)
-        except InvalidSpecError:
-            return 1
     return 1
 
 
@@ -105,7 +104,10 @@ class OperationRunner:
             raise InvalidOperationError(INVALID_ARGUMENTS, problem)
         if method not in BULK_OPERATIONS:
             self._progress(1)
-        return method(self, *arguments)
+        try:
+            return method(self, *arguments)
+        except InvalidSpecError as error:
+            raise InvalidOperationError(INVALID_ARGUMENTS, str(error)) from None
 
     def add_node(self, name: Any, spec: Any) -> bool:
         _check_name(name)
@@ -145,7 +147,7 @@ class OperationRunner:
         if node is None:
             raise OperationError(NO_NODE)
         cpu, mem = (capacity - free for capacity, free in zip(node.capacity, node.free, strict=True))
-        return {"cpu_used": cpu, "mem_used": mem, "pods": sorted(self._cluster.get_pods_on_node(name))}
+        return {"cpu_used": cpu, "mem_used": mem, "pods": sorted(self._cluster.bindings.get_pods_on_node(name))}
 
     def list_events(self, count: Any) -> list[str]:
         if type(count) is not int or count < 0:
@@ -154,13 +156,10 @@ class OperationRunner:
         return log[max(0, len(log) - count) :]
 
     def list_pending(self) -> list[str]:
-        return [pod.name for pod in self._cluster.list_pending()]
+        return [pod.name for pod in self._cluster.pending.list_in_order()]
 
     def bulk_add_nodes(self, value: Any) -> int:
-        try:
-            params = generator.parse_node_params(value)
-        except InvalidSpecError as error:
-            raise InvalidOperationError(INVALID_ARGUMENTS, str(error)) from None
+        params = generator.parse_node_params(value)
         if _has_name_conflict(params.prefix, params.count, self._cluster.table.nodes):
             raise OperationError(NODE_EXISTS)
         _check_bulk_size(params.prefix, params.count, MAX_BULK_NODES)
@@ -170,10 +169,7 @@ class OperationRunner:
         return params.count
 
     def bulk_submit(self, value: Any) -> dict[str, Any]:
-        try:
-            params = generator.parse_pod_params(value)
-        except InvalidSpecError as error:
-            raise InvalidOperationError(INVALID_ARGUMENTS, str(error)) from None
+        params = generator.parse_pod_params(value)
         cluster = self._cluster
         if _has_name_conflict(params.prefix, params.count, cluster.pods):
             raise OperationError(POD_EXISTS)
@@ -185,7 +181,7 @@ class OperationRunner:
             "bound": bound,
             "unschedulable": params.count - bound,
             "evictions": cluster.evictions - evictions,
-            "pending": len(cluster.list_pending()),
+            "pending": len(cluster.pending.list_in_order()),
             "digest": compute_fingerprint(results),
             "final": compute_fingerprint(
                 (name, "-" if result == UNSCHEDULABLE else self.locate_pod(name)) for name, result in results
@@ -245,21 +241,12 @@ def _has_name_conflict(prefix: str, count: int, names: dict[str, Any]) -> bool:
     if count <= len(names):
         return any(f"{prefix}-{index}" in names for index in range(count))
     start = len(prefix) + 1
+    # Unlike `int`, `Decimal` parses any number of digits.
     return any(
-        name.startswith(f"{prefix}-") and _is_index(name[start:]) and _parse_big_int(name[start:]) < count
-        for name in names
+        name.startswith(f"{prefix}-") and _is_index(name[start:]) and Decimal(name[start:]) < count for name in names
     )
 
 
 def _is_index(text: str) -> bool:
     """Return whether the text is a non-negative decimal integer without leading zeros."""
     return text.isascii() and text.isdigit() and (text == "0" or text[0] != "0")
-
-
-def _parse_big_int(text: str) -> int:
-    """Parse decimal digits, even beyond Python's limit for integer string conversion."""
-    number = 0
-    for start in range(0, len(text), DIGITS_PER_CHUNK):
-        digits = text[start : start + DIGITS_PER_CHUNK]
-        number = number * 10 ** len(digits) + int(digits)
-    return number

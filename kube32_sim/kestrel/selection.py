@@ -8,6 +8,7 @@ cost about as much time as the import takes.
 import sys
 from collections import Counter
 from collections.abc import Iterable
+from dataclasses import dataclass
 from heapq import heapify, heappop
 from typing import TYPE_CHECKING
 
@@ -32,15 +33,13 @@ def is_numpy_loaded() -> bool:
     return "numpy" in sys.modules
 
 
+@dataclass(slots=True)
 class RequestStats:
     """A request's recent use count, the journal position of its last use, and its cached ranking."""
 
-    __slots__ = ("count", "last", "ranking")
-
-    def __init__(self) -> None:
-        self.count = 0
-        self.last = 0
-        self.ranking: Ranking | None = None
+    count: int = 0
+    last: int = 0
+    ranking: Ranking | None = None
 
 
 class NodePicker:
