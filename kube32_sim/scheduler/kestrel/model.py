@@ -1,11 +1,11 @@
 """Read Nodes and Pods into the scheduler cache."""
 
-from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import MEMORY_RESOURCES
+from kube32_sim.apis.core.pod.state import list_container_statuses
 from kube32_sim.apis.kube32.memory import Overhead
 from kube32_sim.kestrel.models import Node
 from kube32_sim.kestrel.policies import KESTREL
@@ -19,21 +19,10 @@ from kube32_sim.scheduler.kestrel.translation.objects import (
     get_binding_sort_key,
     translate_node,
     translate_pod,
-    validate_new_pod,
 )
 from kube32_sim.scheduler.kestrel.translation.resources import (
     RESOURCES,
 )
-from kube32_sim.scheduler.kestrel.translation.unsupported import FieldProblem
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class KestrelRequirements(PodRequirements):
-    """A pod's requirements, with the `problems` that make Kestrel refuse it anywhere. See also `PodTranslation`."""
-
-    problems: tuple[FieldProblem, ...]
-    linux_problems: tuple[FieldProblem, ...]
-    topology_fields: Mapping[str, str]
 
 
 def _read_node(obj: JsonObject) -> Node:
@@ -48,16 +37,7 @@ def _read_pod(pod: JsonObject, previous: PodInfo | None, overhead: Overhead = 0)
         old = previous.requirements
         labels = build_pod_labels(pod)
         return old if old.spec.labels == labels else replace(old, spec=replace(old.spec, labels=labels))
-    result = translate_pod(pod, overhead)
-    return KestrelRequirements(
-        result.spec,
-        usage=result.usage,
-        problems=validate_new_pod(pod, result),
-        linux_problems=result.linux_problems,
-        topology_fields=result.topology_fields,
-        uncountable_field=result.accounting_problems[0].field if result.accounting_problems else "",
-        unsupported_terms=result.unsupported_terms,
-    )
+    return translate_pod(pod, overhead)
 
 
 def _can_reuse_requirements(previous: PodInfo, pod: JsonObject) -> bool:
@@ -67,12 +47,11 @@ def _can_reuse_requirements(previous: PodInfo, pod: JsonObject) -> bool:
     during a resize.
     """
     status = pod.get("status") or {}
-    containers = (*(status.get("containerStatuses") or ()), *(status.get("initContainerStatuses") or ()))
     return not (
         previous.requirements.uncountable_field
         or previous.node not in ("", pod["spec"].get("nodeName"))
         or status.get("nodeAllocatableResourceClaimStatuses")
-        or any(container.get("resources") or container.get("allocatedResources") for container in containers)
+        or any(entry.get("resources") or entry.get("allocatedResources") for entry in list_container_statuses(status))
     )
 
 

@@ -5,8 +5,8 @@ from collections.abc import Callable, Collection, Iterator
 from kube32_sim.kestrel.filters import REASON_NODE_SELECTOR, find_untolerated_taint, selector_matches
 from kube32_sim.kestrel.models import NODE, ZONE, Node, Request
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL, PodRequirements, SchedulerCache
-from kube32_sim.scheduler.kestrel.model import KestrelRequirements
 from kube32_sim.scheduler.kestrel.translation.affinity import NAMESPACE
+from kube32_sim.scheduler.kestrel.translation.objects import PodTranslation
 from kube32_sim.scheduler.kestrel.translation.unsupported import FieldProblem
 
 ZONE_REMEDY = (
@@ -19,7 +19,7 @@ def list_refusals(cache: SchedulerCache, requirements: PodRequirements, key: str
 
     `cache` may belong to another algorithm, to find out whether Kestrel would accept the pod on the same nodes.
     """
-    assert isinstance(requirements, KestrelRequirements)
+    assert isinstance(requirements, PodTranslation)
     refusals = [*requirements.problems, *_check_bound_pods(cache, requirements, key)]
     if requirements.linux_problems and needs_linux(
         requirements.spec.request, cache.table.nodes.values(), cache.is_board
@@ -41,7 +41,7 @@ def needs_linux(request: Request, nodes: Collection[Node], is_board: Callable[[s
 
 def list_daemon_refusals(cache: SchedulerCache, requirements: PodRequirements) -> tuple[FieldProblem, ...]:
     """Return the reasons why Kestrel cannot schedule the pods that a DaemonSet creates for Linux nodes."""
-    assert isinstance(requirements, KestrelRequirements)
+    assert isinstance(requirements, PodTranslation)
     request = requirements.spec.request
     linux_nodes = (node for node in cache.table.nodes.values() if not cache.is_board(node.name))
     if requirements.linux_problems and any(
@@ -74,7 +74,7 @@ def _check_bound_pods(cache: SchedulerCache, requirements: PodRequirements, key:
                 return
 
 
-def _check_topology(cache: SchedulerCache, requirements: KestrelRequirements) -> Iterator[FieldProblem]:
+def _check_topology(cache: SchedulerCache, requirements: PodTranslation) -> Iterator[FieldProblem]:
     """Yield a problem if affinity depends on missing zone labels or on duplicate hostnames."""
     fields = requirements.topology_fields
     if ZONE in fields and (unlabeled := cache.get_topology_domains(ZONE_LABEL).get(None)):

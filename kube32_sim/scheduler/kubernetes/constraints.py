@@ -1,4 +1,4 @@
-"""Parse node selectors, pod affinity terms and spread constraints into hashable records."""
+"""Parse node selectors, tolerations, pod affinity terms and spread constraints into hashable records."""
 
 import re
 from collections.abc import Iterable, Iterator, Mapping
@@ -8,7 +8,10 @@ from typing import NamedTuple
 from kube32_sim.apimachinery.selectors import NOTHING, LabelSelector, Requirement, compile_label_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod import PREFERRED
+from kube32_sim.kestrel.models import Taint, Toleration
 
+CORDON = Taint("node.kubernetes.io/unschedulable", "", "NoSchedule")
+"""kube-scheduler treats `spec.unschedulable` as this taint, so a pod can tolerate it."""
 _OPERATORS = {"In": "in", "NotIn": "notin", "Exists": "exists", "DoesNotExist": "!", "Gt": ">", "Lt": "<"}
 
 
@@ -83,6 +86,13 @@ def _parse_expressions(expressions: Iterable[JsonObject]) -> LabelSelector:
             return NOTHING
         requirements.append(Requirement(expression.get("key", ""), operator, values))
     return intern_selector(*requirements)
+
+
+def parse_tolerations(spec: JsonObject) -> Iterator[Toleration]:
+    for entry in spec.get("tolerations") or ():
+        key, operator, value, effect = (entry.get(field) or "" for field in Toleration._fields)
+        if operator in ("", "Equal", "Exists"):  # Lt and Gt match nothing while their feature gate is off.
+            yield Toleration(key, operator or "Equal", value, effect)
 
 
 def _parse_pod_selector(term: JsonObject, labels: Mapping[str, str]) -> LabelSelector:

@@ -28,8 +28,9 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.apis.core.pod import PREFERRED, REQUIRED
 from kube32_sim.apis.core.pod.requests import get_resized_resources
+from kube32_sim.apis.core.pod.state import list_container_statuses
 from kube32_sim.apis.resource.pod_claims import ClaimReference, list_claim_references
-from kube32_sim.kestrel.models import Node, PodSpec, Taint, Toleration, build_request
+from kube32_sim.kestrel.models import Node, PodSpec, Taint, build_request
 from kube32_sim.kestrel.policies import SchedulingPolicy
 from kube32_sim.scheduler.cache import ZONE_LABEL, PodInfo, PodRequirements, ResourceModel
 from kube32_sim.scheduler.kubernetes.constraints import (
@@ -40,6 +41,7 @@ from kube32_sim.scheduler.kubernetes.constraints import (
     parse_pod_term,
     parse_preferred_nodes,
     parse_spread_constraints,
+    parse_tolerations,
 )
 from kube32_sim.scheduler.kubernetes.profiles import DEFAULT_SCHEDULER
 from kube32_sim.scheduler.kubernetes.requests import (
@@ -51,8 +53,6 @@ from kube32_sim.scheduler.kubernetes.requests import (
 
 RESOURCES = ("cpu", "memory")
 ANY_ADDRESS = "0.0.0.0"
-UNTOLERATED_TAINT = "node(s) had untolerated taint(s)"
-AFFINITY_MISMATCH = "node(s) didn't match Pod's node affinity/selector"
 RELATED_KINDS = {
     NAMESPACES: "Namespace",
     SERVICES: "Service",
@@ -174,8 +174,7 @@ def read_pod(obj: JsonObject, previous: PodInfo | None = None) -> PodRequirement
     spec = obj.get("spec") or {}
     status = obj.get("status") or {}
     fields = {field: spec[field] for field in _SPEC_FIELDS if field in spec}
-    statuses = (*(status.get("containerStatuses") or ()), *(status.get("initContainerStatuses") or ()))
-    by_name = {entry.get("name"): entry for entry in statuses}
+    by_name = {entry.get("name"): entry for entry in list_container_statuses(status)}
     for field in ("containers", "initContainers"):
         fields[field] = [
             _extract_container_fields(entry, by_name.get(entry.get("name"), {}), status, field == "containers")
@@ -242,7 +241,7 @@ def _parse_pod(encoded: bytes) -> PodRequirements:
         defaults = {name: amount for name, amount in defaults.items() if name not in requests}
     amounts = tuple(requests.get(resource, 0) for resource in RESOURCES)
     pod = KubernetesPod(
-        build_request(amounts, tuple((fields.get("nodeSelector") or {}).items()), tuple(_parse_tolerations(fields))),
+        build_request(amounts, tuple((fields.get("nodeSelector") or {}).items()), tuple(parse_tolerations(fields))),
         priority=fields.get("priority") or 0,
         preempts=fields.get("preemptionPolicy") != "Never",
         namespace=namespace,
@@ -279,13 +278,6 @@ def _find_blocked_reason(spec: JsonObject) -> str:
     if gates := spec.get("schedulingGates"):
         return f"waiting for scheduling gates: [{' '.join(gate.get('name', '') for gate in gates)}]"
     return ""
-
-
-def _parse_tolerations(spec: JsonObject) -> Iterator[Toleration]:
-    for entry in spec.get("tolerations") or ():
-        key, operator, value, effect = (entry.get(field) or "" for field in Toleration._fields)
-        if operator in ("", "Equal", "Exists"):  # Lt and Gt match nothing while their feature gate is off.
-            yield Toleration(key, operator or "Equal", value, effect)
 
 
 def _parse_host_ports(containers: list[JsonObject], host_network: bool) -> Iterator[HostPort]:

@@ -12,7 +12,6 @@ from kube32_sim.scheduler.kestrel.translation.held_resources import FILTERED_RES
 from kube32_sim.scheduler.kestrel.translation.objects import (
     translate_node,
     translate_pod,
-    validate_new_pod,
 )
 from tests.integration.features.preview.translated import (
     REQUIRED,
@@ -240,7 +239,7 @@ def node_name_affinity(operator, *names):
     ],
 )
 def test_field_that_kestrel_cannot_schedule_by_is_reported(pod, field):
-    assert [problem.field for problem in validate_new_pod(pod, translate_pod(pod))] == [f"spec.{field}"]
+    assert [problem.field for problem in translate_pod(pod).problems] == [f"spec.{field}"]
 
 
 def test_only_a_namespace_selector_with_requirements_is_reported():

@@ -8,7 +8,7 @@ from functools import partial
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.leniency import UNKNOWN_SUFFIX_MSG
-from kube32_sim.apimachinery.meta import get_name, get_revision
+from kube32_sim.apimachinery.meta import get_conditions, get_name, get_revision
 from kube32_sim.apimachinery.output.terminal import format_names, format_noun_and_names
 from kube32_sim.apimachinery.quantity import QuantityError
 from kube32_sim.apimachinery.types import JsonObject
@@ -39,7 +39,6 @@ from kube32_sim.scheduler.kestrel.translation.objects import (
     list_soft_taints,
     translate_node,
     translate_pod,
-    validate_new_pod,
 )
 from kube32_sim.scheduler.kestrel.translation.resources import RESOURCES, get_pod_limit
 from kube32_sim.scheduler.kestrel.translation.unsupported import FieldProblem
@@ -230,7 +229,7 @@ def _validate_candidate(
     pod: TranslatedPod, nodes: Mapping[str, Node], boards: Collection[str]
 ) -> Iterator[FieldProblem]:
     translation = pod.translation
-    yield from validate_new_pod(pod.obj, translation)
+    yield from translation.problems
     if translation.linux_problems and needs_linux(translation.spec.request, nodes.values(), boards.__contains__):
         yield from translation.linux_problems
 
@@ -323,7 +322,6 @@ def _check_nodes(
 
 def _is_ready_or_tainted(node: JsonObject) -> bool:
     """Return whether a node is Ready, has no Ready condition, or has a `node.kubernetes.io/` taint."""
-    conditions = (node.get("status") or {}).get("conditions") or ()
-    ready = [condition.get("status") for condition in conditions if condition.get("type") == "Ready"]
+    ready = [condition.get("status") for condition in get_conditions(node) if condition.get("type") == "Ready"]
     taints = (node.get("spec") or {}).get("taints") or ()
     return ready in ([], ["True"]) or any(taint.get("key", "").startswith("node.kubernetes.io/") for taint in taints)

@@ -16,7 +16,6 @@ from kube32_sim.kestrel.models import Node, PodSpec, Request
 from kube32_sim.scheduler.cache import ResourceModel, needs_scheduling
 from kube32_sim.scheduler.interface import SchedulingAlgorithm
 from kube32_sim.scheduler.kubernetes.algorithm import KubernetesAlgorithm
-from kube32_sim.scheduler.kubernetes.model import AFFINITY_MISMATCH, UNTOLERATED_TAINT
 from kube32_sim.scheduler.policy_algorithm import PolicyAlgorithm
 
 
@@ -117,9 +116,8 @@ class PluginEvaluator(NodeEvaluator):
         return tuple(results)
 
     def _describe_filter(self, reason: str, shortages: Collection[str], request: Request, node: Node) -> str:
-        if reason in (UNTOLERATED_TAINT, AFFINITY_MISMATCH):
-            kestrel_reason = REASON_TAINT if reason == UNTOLERATED_TAINT else REASON_NODE_SELECTOR
-            return self._describe_rejection(kestrel_reason, request, node)
+        if reason in (REASON_TAINT, REASON_NODE_SELECTOR):
+            return self._describe_rejection(reason, request, node)
         return "; ".join(
             "{} {} requested, {} free of {}".format(resource, *(format_quantity(resource, value) for value in amounts))
             for resource, *amounts in zip(self._model.resources, request.amounts, node.free, node.capacity, strict=True)

@@ -1,6 +1,6 @@
 """Convert Nodes and Pods to Kestrel's model."""
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from kube32_sim.apimachinery.meta import get_nested, get_revision
@@ -14,7 +14,7 @@ from kube32_sim.apis.sim.annotations import get_preemption
 from kube32_sim.kestrel.filters import REASON_NODE_SELECTOR
 from kube32_sim.kestrel.models import Amounts, Node, NodeRule, PodSpec, Request, Taint, Toleration, build_request
 from kube32_sim.kestrel.specs import TAINT_EFFECTS
-from kube32_sim.scheduler.cache import ZONE_LABEL
+from kube32_sim.scheduler.cache import ZONE_LABEL, PodRequirements
 from kube32_sim.scheduler.kestrel.translation.affinity import (
     ParsedTerm,
     build_pod_labels,
@@ -44,10 +44,8 @@ from kube32_sim.scheduler.kestrel.translation.unsupported import (
     find_pinned_node,
 )
 from kube32_sim.scheduler.kube32.model import compute_pod_request, get_container_memory, read_node
-from kube32_sim.scheduler.kubernetes.constraints import parse_node_selector, parse_node_term
+from kube32_sim.scheduler.kubernetes.constraints import CORDON, parse_node_selector, parse_node_term, parse_tolerations
 
-UNSCHEDULABLE = Taint("node.kubernetes.io/unschedulable", "", "NoSchedule")
-"""kube-scheduler treats `spec.unschedulable` as this taint, so a pod can tolerate it."""
 PREFER_NO_SCHEDULE = "PreferNoSchedule"
 NO_TIMESTAMP = "~"  # sorts after every timestamp, so a pod without one counts as the newest
 BOARD = "node:board"  # the pseudo-label of every board; real label keys have no colon
@@ -72,8 +70,8 @@ def translate_node(node: JsonObject) -> tuple[Node, list[FieldProblem]]:
     amounts += board.free[1:]
     amounts += count_node_amounts(node, free=amounts, capacity=board.capacity)
     hard_taints = tuple(taint for taint in taints if taint.effect in TAINT_EFFECTS)
-    if (node.get("spec") or {}).get("unschedulable") and UNSCHEDULABLE not in hard_taints:
-        hard_taints = (UNSCHEDULABLE, *hard_taints)
+    if (node.get("spec") or {}).get("unschedulable") and CORDON not in hard_taints:
+        hard_taints = (CORDON, *hard_taints)
     return Node(name, zone, labels, hard_taints, amounts, amounts), problems
 
 
@@ -95,23 +93,20 @@ def _parse_taints(node: JsonObject) -> list[Taint]:
     return [Taint(taint["key"], taint.get("value") or "", taint.get("effect") or "") for taint in taints]
 
 
-@dataclass(frozen=True, slots=True)
-class PodTranslation:
-    """A translated pod.
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PodTranslation(PodRequirements):
+    """A pod's requirements, with the parts of the pod that `spec` cannot express.
 
     Attributes:
-        spec: The supported part of the pod.
-        usage: The part of its requests that a board deducts from its report while the pod runs.
+        problems: Everything for which Kestrel refuses the pod on every node, if it is a new pod.
         accounting_problems: Problems that make the pod's usage or priority unknown.
         placement_problems: Problems that matter only when the pod is scheduled.
         linux_problems: Problems that keep the pod off the nodes that are not boards.
         topology_fields: For each topology that the pod's terms use, the path of one such `topologyKey`.
-        unsupported_terms: Anti-affinity terms that are missing from `spec`.
         notes: Fields that Kestrel evaluates slightly differently from kube-scheduler.
     """
 
-    spec: PodSpec
-    usage: Amounts
+    problems: tuple[FieldProblem, ...]
     accounting_problems: tuple[FieldProblem, ...]
     placement_problems: tuple[FieldProblem, ...]
     linux_problems: tuple[FieldProblem, ...]
@@ -121,7 +116,7 @@ class PodTranslation:
 
 
 def translate_pod(pod: JsonObject, overhead: Overhead = 0) -> PodTranslation:
-    """Convert a pod to Kestrel's model. For a pod that does not exist yet, also call `validate_new_pod`.
+    """Convert a pod to Kestrel's model.
 
     `overhead` is what boards add to a pod's charge, as `kube32_sim.apis.kube32.memory.select_overhead` returns it.
     """
@@ -145,16 +140,19 @@ def translate_pod(pod: JsonObject, overhead: Overhead = 0) -> PodTranslation:
     )
     placement_problems = list(check_pod_spec(spec))
     placement_problems += [problem for parsed in (*affinity, *anti) for problem in parsed.problems]
-    unsupported_terms = tuple(parsed for parsed in anti if parsed.term is None)
     return PodTranslation(
         record,
         _compute_usage(spec, record.request.amounts),
-        tuple(accounting_problems),
-        tuple(placement_problems),
-        linux_problems,
-        {parsed.term.topology: f"{parsed.field}.topologyKey" for parsed in (*affinity, *anti) if parsed.term},
-        unsupported_terms,
-        tuple(_iter_affinity_caveats(record)),
+        uncountable_field=accounting_problems[0].field if accounting_problems else "",
+        unsupported_terms=tuple(parsed for parsed in anti if parsed.term is None),
+        problems=(*check_creation_fields(spec), *accounting_problems, *placement_problems),
+        accounting_problems=tuple(accounting_problems),
+        placement_problems=tuple(placement_problems),
+        linux_problems=linux_problems,
+        topology_fields={
+            parsed.term.topology: f"{parsed.field}.topologyKey" for parsed in (*affinity, *anti) if parsed.term
+        },
+        notes=tuple(_iter_affinity_caveats(record)),
     )
 
 
@@ -164,11 +162,6 @@ def _compute_usage(spec: JsonObject, amounts: Amounts) -> Amounts:
     hardware = amounts[len(RESOURCES) : len(FILTERED_RESOURCES)]
     held = HeldAmounts(*amounts[len(FILTERED_RESOURCES) :])
     return 0, memory, *hardware, *held._replace(requested_pins=0, requested_memory=memory)
-
-
-def validate_new_pod(pod: JsonObject, translation: PodTranslation) -> tuple[FieldProblem, ...]:
-    """Return all problems that prevent Kestrel from scheduling a new pod."""
-    return (*check_creation_fields(pod["spec"]), *translation.accounting_problems, *translation.placement_problems)
 
 
 def get_binding_sort_key(pod: JsonObject) -> tuple[str, int, str]:
@@ -193,7 +186,7 @@ def _translate_request(
     spec: JsonObject, amounts: tuple[int, ...], linux_problems: Sequence[FieldProblem], overhead: Overhead
 ) -> Request:
     selector = tuple(sorted((spec.get("nodeSelector") or {}).items()))
-    tolerated = tuple(translate_tolerations(spec.get("tolerations") or ()))
+    tolerated = tuple(translate_tolerations(spec))
     board = compute_pod_request(spec)
     # kube32's amounts start with memory, which `amounts` already has. The CPU moves the others up by one position.
     hardware = (
@@ -213,15 +206,12 @@ def _translate_request(
     return Request(amounts, checks, selector, tolerated, pinned_node, tuple(rules))
 
 
-def translate_tolerations(items: Iterable[JsonObject]) -> Iterator[Toleration]:
-    """Yield tolerations in Kestrel's model, skipping PreferNoSchedule, invalid and unsupported tolerations."""
-    for toleration in items:
-        key = toleration.get("key") or ""
-        operator = toleration.get("operator") or "Equal"
-        value = toleration.get("value") or ""
-        effect = toleration.get("effect") or ""
-        if effect != PREFER_NO_SCHEDULE and (operator == "Exists" or (operator == "Equal" and key)):
-            yield Toleration(key, operator, value, effect)
+def translate_tolerations(spec: JsonObject) -> Iterator[Toleration]:
+    """Yield a pod's tolerations in Kestrel's model, skipping PreferNoSchedule, invalid and unsupported ones."""
+    for toleration in parse_tolerations(spec):
+        is_valid = toleration.operator == "Exists" or bool(toleration.key)
+        if is_valid and toleration.effect != PREFER_NO_SCHEDULE:
+            yield toleration
 
 
 def _find_accounting_problems(pod: JsonObject) -> Iterator[FieldProblem]:

@@ -2,13 +2,11 @@
 
 from collections.abc import Iterator
 
-from kube32_sim.kestrel.filters import tolerates
+from kube32_sim.kestrel.filters import REASON_NODE_SELECTOR, REASON_TAINT, tolerates
 from kube32_sim.kestrel.models import Labels, Taint, Toleration
-from kube32_sim.scheduler.kubernetes.constraints import NodeTerm
-from kube32_sim.scheduler.kubernetes.model import AFFINITY_MISMATCH, UNTOLERATED_TAINT, KubernetesNode
+from kube32_sim.scheduler.kubernetes.constraints import CORDON, NodeTerm
+from kube32_sim.scheduler.kubernetes.model import KubernetesNode
 from kube32_sim.scheduler.kubernetes.snapshot import MAX_SCORE, Mask, Numbers, Rejection, SchedulingCycle, Snapshot
-
-CORDON = Taint("node.kubernetes.io/unschedulable", "", "NoSchedule")
 
 
 def filter_restricted(cycle: SchedulingCycle) -> Iterator[Rejection]:
@@ -45,7 +43,7 @@ def _select_all_nodes_except(snapshot: Snapshot, names: set[str]) -> Mask:
 
 
 def filter_taints(cycle: SchedulingCycle) -> Iterator[Rejection]:
-    yield Rejection(select_untolerated_nodes(cycle), UNTOLERATED_TAINT)
+    yield Rejection(select_untolerated_nodes(cycle), REASON_TAINT)
 
 
 def select_untolerated_nodes(cycle: SchedulingCycle) -> Mask:
@@ -102,7 +100,7 @@ def filter_node_affinity(cycle: SchedulingCycle) -> Iterator[Rejection]:
         allowed = cycle.snapshot.get_or_compute(_match_nodes, (), added)
         yield Rejection(~allowed, "node(s) didn't match scheduler-enforced node affinity")
         mismatched &= allowed
-    yield Rejection(mismatched, AFFINITY_MISMATCH)
+    yield Rejection(mismatched, REASON_NODE_SELECTOR)
 
 
 def compute_node_affinity_mask(cycle: SchedulingCycle) -> Mask:

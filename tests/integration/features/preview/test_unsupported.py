@@ -6,7 +6,7 @@ from kube32_sim.features.preview.output.warnings import format_warnings
 from kube32_sim.features.preview.results import CandidatePod, PreviewError
 from kube32_sim.features.preview.scheduling.kestrel_input import load_kestrel
 from kube32_sim.features.preview.source.state import ClusterState
-from kube32_sim.scheduler.kestrel.translation.objects import translate_pod, validate_new_pod
+from kube32_sim.scheduler.kestrel.translation.objects import translate_pod
 from tests.integration.features.preview.exports import workload
 from tests.integration.features.preview.helpers import simulate, to_manifests
 from tests.integration.features.preview.translated import (
@@ -194,7 +194,7 @@ def test_invalid_field_error_has_no_removal_hint(spec, line):
 )
 def test_empty_and_irrelevant_fields_are_accepted(spec):
     obj = pod_to_translate(**spec)
-    assert validate_new_pod(obj, translate_pod(obj)) == ()
+    assert translate_pod(obj).problems == ()
 
 
 def test_errors_are_reported_together_without_duplicates():

@@ -23,7 +23,7 @@ from kube32_sim.kubelet.platforms import select_platform
 from kube32_sim.kubelet.state.grant import ResourceGrant
 from kube32_sim.scheduler.cache import ZONE_LABEL
 from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
-from kube32_sim.scheduler.kestrel.translation.objects import UNSCHEDULABLE
+from kube32_sim.scheduler.kubernetes.constraints import CORDON
 
 # The search for a pod whose deletion would make room tries at most this many candidates.
 MAX_REMOVALS = 500
@@ -54,8 +54,8 @@ def _propose_fixes_for_node(obj: JsonObject) -> Iterator[tuple[ProposedChange, J
     name = obj["metadata"]["name"]
     spec = obj.get("spec") or {}
     taints = spec.get("taints") or []
-    if spec.get("unschedulable") or any(taint.get("key") == UNSCHEDULABLE.key for taint in taints):
-        remaining = [taint for taint in taints if taint.get("key") != UNSCHEDULABLE.key]
+    if spec.get("unschedulable") or any(taint.get("key") == CORDON.key for taint in taints):
+        remaining = [taint for taint in taints if taint.get("key") != CORDON.key]
         fixed = {**obj, "spec": {**spec, "unschedulable": False, "taints": remaining}}
         text = f"uncordon node {name}"
         yield (
