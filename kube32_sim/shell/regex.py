@@ -23,9 +23,9 @@ _SHORTHANDS = {"s": r"[[:space:]]", "S": r"[^[:space:]]", "w": r"\w", "W": r"\W"
 _SPECIAL = ".[]\\*^$(){}|+?"
 
 
-def escape(text: str, *, is_extended: bool = True) -> str:
-    special = _SPECIAL if is_extended else ".[\\*^$"
-    return text.translate({ord(character): "\\" + character for character in special})
+def escape(text: str) -> str:
+    """Return an extended regular expression that matches `text` literally."""
+    return text.translate({ord(character): "\\" + character for character in _SPECIAL})
 
 
 class Regex:

@@ -348,14 +348,11 @@ class Session:
             self.result = result
         elif isinstance(result, NotSimulated):
             self.background_error = result
-        self._stop()
-        if self.is_main and isinstance(result, int):
-            self.container.kill()
-
-    def _stop(self) -> None:
         self.is_finished = True
         self.wake_time = inf
         self._kernel.shut_down()
         container = self.container
         del container.sessions[self]
         container.pids = {pid: session for pid, session in container.pids.items() if session is not self}
+        if self.is_main and isinstance(result, int):
+            container.kill()

@@ -8,7 +8,7 @@ from functools import lru_cache
 
 from kube32_sim.shell.errors import NotSimulated, quote, unsupported
 from kube32_sim.shell.language.dialects import Dialects
-from kube32_sim.shell.language.state import Shell
+from kube32_sim.shell.language.state import Exit, Shell
 from kube32_sim.shell.redaction import redact
 from kube32_sim.shell.system.assumptions import Assumptions
 from kube32_sim.shell.system.image import Dialect
@@ -132,7 +132,7 @@ def _apply(shell: Shell, symbol: str, left: int, right: int) -> int:
     elif symbol in ("/", "%"):
         if right == 0:
             shell.dialects.require("division by zero", "ash", "dash")
-            raise shell.create_fatal_error("division by zero", 2)
+            raise Exit(2, "division by zero", is_error=True)
         result = divide(left, right)[symbol == "%"]
         if left == -(1 << _BITS - 1) and right == -1:
             raise unsupported("an overflow in a division")

@@ -147,7 +147,7 @@ async def _shift(shell: Shell, arguments: list[str]) -> int:
         shell.arguments = shell.arguments[count:]
         return 0
     if shell.dialects.choose("shifting too many arguments", ash=False, dash=True, bash=False):
-        raise shell.create_fatal_error("shift: can't shift that many", 2)
+        raise Exit(2, "shift: can't shift that many", is_error=True)
     return 1
 
 
@@ -191,7 +191,7 @@ async def _source(shell: Shell, arguments: list[str], *, name: str) -> int:
         text = await read_script(shell.process, arguments[0])
     except FileNotFoundError as error:
         if shell.dialects.choose("a missing sourced file", ash=True, dash=True, bash=False):
-            raise shell.create_fatal_error(f"{name}: can't open {arguments[0]}: {error.strerror}", 2) from None
+            raise Exit(2, f"{name}: can't open {arguments[0]}: {error.strerror}", is_error=True) from None
         await shell.process.report(f"{arguments[0]}: {error.strerror}")
         return 1
     except OSError:
@@ -214,7 +214,7 @@ async def _exec(shell: Shell, arguments: list[str]) -> int:
         raise unsupported("an option of exec")
     if shell.traps.get(EXIT_TRAP) and await _find_program(shell, arguments[0]) is None:
         raise unsupported("a failed exec with an EXIT trap")
-    raise Exit(await shell.run_program(arguments, replaces_shell=True))
+    raise Exit(await shell.run_program(arguments, tail="yes"))
 
 
 async def _find_program(shell: Shell, name: str) -> str | None:

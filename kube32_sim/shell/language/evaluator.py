@@ -4,7 +4,7 @@ import shlex
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from typing import Any, Literal
+from typing import Any
 
 from kube32_sim.shell.errors import NotSimulated, unsupported
 from kube32_sim.shell.language import arithmetic, syntax
@@ -16,7 +16,7 @@ from kube32_sim.shell.language.expansion import expand_number, expand_pattern, e
 from kube32_sim.shell.language.parser import DECLARATIONS, Parser, estimate_parsing_steps
 from kube32_sim.shell.language.polling import Poller
 from kube32_sim.shell.language.redirections import Redirections
-from kube32_sim.shell.language.state import EXIT_TRAP, Exit, LoopJump, Return, Shell, measure_words
+from kube32_sim.shell.language.state import EXIT_TRAP, Exit, LoopJump, Return, Shell, Tail, measure_words
 from kube32_sim.shell.language.syntax import Assignment, Command, ScriptSyntaxError
 from kube32_sim.shell.language.variables import Variables
 from kube32_sim.shell.system import loader
@@ -28,9 +28,6 @@ from kube32_sim.shell.system.streams import Device, PipeReader, PipeWriter, Stre
 # Each level of nested commands takes up to four stack frames, and Python allows 1,000.
 _MAX_DEPTH = 128
 _TREE_BYTES_PER_CHARACTER = 16
-
-Tail = Literal["no", "yes", "maybe"]
-"""Whether the shell replaces itself with a program, as shells do for their last command. `maybe` if shells differ."""
 
 
 class Interpreter(Shell):
@@ -70,7 +67,7 @@ class Interpreter(Shell):
         except ScriptSyntaxError as error:
             if self._depth:
                 self.dialects.require("a syntax error in eval, a trap or a sourced file", "ash", "dash")
-            raise self.create_fatal_error(f"syntax error: {error}", 2) from None
+            raise Exit(2, f"syntax error: {error}", is_error=True) from None
         finally:
             self.process.allocate(-len(text) * _TREE_BYTES_PER_CHARACTER)
         return status
@@ -146,9 +143,6 @@ class Interpreter(Shell):
             elif number != SIGTERM:
                 raise Exit(KILLED + number, is_error=number == SIGINT)
 
-    async def run_program(self, arguments: Sequence[str], *, replaces_shell: bool = False) -> int:
-        return await self._run_program(arguments, "yes" if replaces_shell else "no")
-
     # Processes
 
     def _fork(self, command: Command, streams: Mapping[int, Stream], *, unset_status: int | None = None) -> Interpreter:
@@ -215,7 +209,7 @@ class Interpreter(Shell):
             await self.process.suspend()
         return child.status
 
-    async def _run_program(self, arguments: Sequence[str], tail: Tail) -> int:
+    async def run_program(self, arguments: Sequence[str], tail: Tail = "no") -> int:
         process = self.process
         process.environment = self.variables.build_environment()
         search_path = self.variables.get_text("PATH")
@@ -278,7 +272,7 @@ class Interpreter(Shell):
                 if name in SPECIAL_BUILTINS and self.dialects.choose(
                     "a failed redirection", ash=True, dash=True, bash=False
                 ):
-                    raise self.create_fatal_error("", status)
+                    raise Exit(status, is_error=True)
                 if command.assignments and not arguments:
                     raise unsupported("an assignment with a failed redirection")
                 return status
@@ -297,7 +291,7 @@ class Interpreter(Shell):
         name = arguments[0]
         if name in DECLARATIONS and name not in self.functions and not command.assignments:
             if name in ("declare", "typeset") and not self.dialects.choose(name, ash=False, dash=False, bash=True):
-                return await self._run_program([name], "no")
+                return await self.run_program([name])
             assignments = [word for word in command.words if isinstance(word, Assignment)]
             await self._trace([*arguments, *await declare(self, name, arguments[1:], assignments)], (), redirections)
             return 0
@@ -343,7 +337,7 @@ class Interpreter(Shell):
             except OSError as error:
                 await self.process.report(f"{name}: {error.strerror}")
                 return 1
-        return await self._run_program(arguments, "no" if any(self.traps.values()) else tail)
+        return await self.run_program(arguments, "no" if any(self.traps.values()) else tail)
 
     async def _call_function(self, body: Command, arguments: list[str]) -> int:
         saved = (self.arguments, self.loop_depth, self.can_return)

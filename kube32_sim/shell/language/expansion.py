@@ -233,7 +233,7 @@ def _create_unset_error(shell: Shell, name: str, problem: str = "") -> Exit:
     if status is None:
         raise unsupported("the exit code for an unset variable in a pipeline")
     problem = problem or ("unbound variable" if shell.dialects.is_bash else "parameter not set")
-    return shell.create_fatal_error(f"{name}: {problem}", status)
+    return Exit(status, f"{name}: {problem}", is_error=True)
 
 
 async def _transform(shell: Shell, part: Parameter, value: Value) -> Value:

@@ -1,13 +1,14 @@
 """The programs `sh`, `ash`, `dash` and `bash`, including their interactive mode."""
 
 import errno
+from functools import partial
 
 from kube32_sim.shell.errors import NotSimulated, unsupported
 from kube32_sim.shell.language.builtins import apply_options, read_script
 from kube32_sim.shell.language.dialects import Dialects
-from kube32_sim.shell.language.evaluator import Interpreter, Tail
+from kube32_sim.shell.language.evaluator import Interpreter
 from kube32_sim.shell.language.parser import Parser, estimate_parsing_steps
-from kube32_sim.shell.language.state import DEFAULT_SEPARATORS, Exit
+from kube32_sim.shell.language.state import DEFAULT_SEPARATORS, Exit, Tail
 from kube32_sim.shell.language.syntax import IncompleteScriptError, ScriptSyntaxError, Simple
 from kube32_sim.shell.language.variables import Variables
 from kube32_sim.shell.system.image import Dialect
@@ -30,7 +31,6 @@ async def run_shell(process: Process, arguments: list[str], dialect: Dialect | N
     _initialize(shell)
     operands, given = apply_options(shell, arguments, "cis")
     operands = operands or []
-    shell.is_interactive = "i" in given or (not operands and process.get_stream(0).is_terminal and "c" not in given)
     if "c" in given and not operands:
         await process.report("-c requires an argument")
         return 2
@@ -38,20 +38,17 @@ async def run_shell(process: Process, arguments: list[str], dialect: Dialect | N
         script, *operands = operands
         shell.name, *operands = operands or [shell.name]
         process.error_prefix = shell.name
-        shell.is_interactive = False
         shell.unset_status = NOT_FOUND
-        shell.set_arguments(operands)
-        shell.update_signals()
-        return await shell.run_to_exit(shell.run_text(script, _choose_tail(shell, script)))
-    if operands and "s" not in given:
+        run = partial(shell.run_text, script, _choose_tail(shell, script))
+    elif operands and "s" not in given:
         shell.name, *operands = operands
-        shell.is_interactive = False
-        shell.set_arguments(operands)
-        shell.update_signals()
-        return await shell.run_to_exit(_run_file(shell, shell.name))
+        run = partial(_run_file, shell, shell.name)
+    else:
+        shell.is_interactive = "i" in given or (not operands and process.get_stream(0).is_terminal)
+        run = partial(_run_interactively if shell.is_interactive else _run_input, shell)
     shell.set_arguments(operands)
     shell.update_signals()
-    return await shell.run_to_exit(_run_interactively(shell) if shell.is_interactive else _run_input(shell))
+    return await shell.run_to_exit(run())
 
 
 def _initialize(shell: Interpreter) -> None:

@@ -2,6 +2,7 @@
 
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
+from typing import Literal
 
 from kube32_sim.shell.errors import NotSimulated, unsupported
 from kube32_sim.shell.language.dialects import Dialects
@@ -29,6 +30,9 @@ MAGIC_VARIABLES = frozenset(
     {"RANDOM", "LINENO", "PS4", "UID", "EUID", "PPID", "GLOBIGNORE", "POSIXLY_CORRECT", "CDPATH"}
 )
 """Variables for which an assignment has side effects that are not simulated."""
+
+Tail = Literal["no", "yes", "maybe"]
+"""Whether the shell replaces itself with a program, as shells do for their last command. `maybe` if shells differ."""
 
 
 def measure_words(words: Sequence[str]) -> int:
@@ -113,7 +117,7 @@ class Shell(ABC):
         """Handle the signals that are pending."""
 
     @abstractmethod
-    async def run_program(self, arguments: Sequence[str], *, replaces_shell: bool = False) -> int:
+    async def run_program(self, arguments: Sequence[str], tail: Tail = "no") -> int:
         """Run an external program with the exported variables, and return its status."""
 
     @property
@@ -171,9 +175,6 @@ class Shell(ABC):
         """Return the status of a pipeline."""
         failures = [status for status in statuses if status]
         return failures[-1] if failures and "pipefail" in self.options else statuses[-1]
-
-    def create_fatal_error(self, message: str, status: int) -> Exit:
-        return Exit(status, message, is_error=True)
 
     def _get_implicit(self, name: str) -> str | dict[int, str] | None:
         """Return the value of a variable that neither the environment nor the script has set."""

@@ -15,7 +15,6 @@ from kube32_sim.shell.language.syntax import (
     IncompleteScriptError,
     Parameter,
     Part,
-    ScriptSyntaxError,
     Substitution,
     Text,
     Word,
@@ -219,10 +218,7 @@ class WordParser(ABC):
                 characters.append(self.accept(*'$`\\"' if is_quoted else "$`\\") or "\\")
             else:
                 characters.append(self._take_until("`\\"))
-        try:
-            return self.create_parser("".join(characters)).parse_substitution("")
-        except ScriptSyntaxError:
-            raise self.reject() from None
+        return self.create_parser("".join(characters)).parse_substitution("")
 
     def _read_braced(self, *, is_quoted: bool) -> Parameter:
         prefix = "" if self.is_at(("#}", "!}")) else self.accept("#", "!")

@@ -4,6 +4,7 @@ import errno
 import hashlib
 from collections import deque
 from collections.abc import Callable, Coroutine, Mapping, Sequence
+from contextlib import suppress
 from math import inf
 from typing import Any
 
@@ -168,10 +169,8 @@ class Process:
     async def report(self, message: str) -> None:
         """Write a diagnostic after the program's name. Like real programs, ignore a failure to do so."""
         if 2 in self.streams:
-            try:
+            with suppress(OSError):
                 await self.write(f"{self.error_prefix}: {message}\n", 2)
-            except OSError:
-                return
 
     def signal(self, number: int) -> None:
         if self.status is not None or number in self.ignored:

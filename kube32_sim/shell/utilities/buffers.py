@@ -114,3 +114,13 @@ async def read_inputs(
                 await report_error(process, path, error, "open" if process.toolset == "busybox" else "")
             status = 1
     return status
+
+
+async def filter_inputs(
+    process: Process, paths: Sequence[str], handle: Callable[[Reader, Writer], Awaitable[None]]
+) -> int:
+    """Like `read_inputs`, but also give `handle` a buffer for standard output, which is flushed at the end."""
+    output = Writer(process)
+    status = await read_inputs(process, paths, lambda reader: handle(reader, output))
+    await output.flush()
+    return status

@@ -11,7 +11,7 @@ from kube32_sim.shell.system.limits import BUFFER_BYTES, check_size
 from kube32_sim.shell.system.processes import Process
 from kube32_sim.shell.system.streams import FileStream, Stream
 from kube32_sim.shell.text import is_digits
-from kube32_sim.shell.utilities.buffers import Reader, Writer, read_inputs
+from kube32_sim.shell.utilities.buffers import Reader, Writer, filter_inputs, read_inputs
 from kube32_sim.shell.utilities.options import choose, parse_count, parse_options, reject, report_error, require
 
 _SIZE_UNITS = {"k": 1 << 10, "K": 1 << 10, "M": 1 << 20, "G": 1 << 30}
@@ -73,17 +73,14 @@ async def head(process: Process, arguments: list[str]) -> int:
     if text[-1:] in _SIZE_UNITS and text[-1] != "k":
         require(process, f"the size {redact(text)}", "gnu")
     count = _parse_size(process, text)
-    output = Writer(process)
 
-    async def copy(reader: Reader) -> None:
+    async def copy(reader: Reader, output: Writer) -> None:
         remaining = count
         while remaining and (chunk := await (reader.read(remaining) if is_bytes else reader.read_line())):
             remaining -= len(chunk) if is_bytes else 1
             await output.write(chunk)
 
-    status = await read_inputs(process, paths, copy)
-    await output.flush()
-    return status
+    return await filter_inputs(process, paths, copy)
 
 
 async def tail(process: Process, arguments: list[str]) -> int:

@@ -8,7 +8,7 @@ from kube32_sim.shell.escapes import CONTROL_ESCAPES
 from kube32_sim.shell.patterns import CLASSES
 from kube32_sim.shell.system.processes import Process
 from kube32_sim.shell.text import is_digits, parse_integer, skip
-from kube32_sim.shell.utilities.buffers import Reader, Writer, read_inputs
+from kube32_sim.shell.utilities.buffers import Reader, Writer, filter_inputs, read_inputs
 from kube32_sim.shell.utilities.options import check_locale, parse_options, reject, require
 
 _MAX_SET_BYTES = 512
@@ -28,9 +28,8 @@ async def cut(process: Process, arguments: list[str]) -> int:
     if len(lists) != 1 or len(delimiter) != 1 or delimiter == "\n" or (options.has_any("ds") and "f" not in options):
         raise reject(process, arguments)
     ranges = _parse_ranges(lists[0])
-    output = Writer(process)
 
-    async def select(reader: Reader) -> None:
+    async def select(reader: Reader, output: Writer) -> None:
         while line := await reader.read_line():
             line = check_text(process, line)
             await process.meter.step(len(ranges) // 8 + len(line) // 512)
@@ -48,9 +47,7 @@ async def cut(process: Process, arguments: list[str]) -> int:
                 # BusyBox 1.35 prints an empty line despite `-s`. An image's version may not have that bug.
                 require(process, "-s with an empty line", "gnu")
 
-    status = await read_inputs(process, paths, select)
-    await output.flush()
-    return status
+    return await filter_inputs(process, paths, select)
 
 
 def _parse_ranges(text: str) -> list[slice]:
@@ -118,9 +115,8 @@ async def uniq(process: Process, arguments: list[str]) -> int:
     options, paths = parse_options(process, arguments, "cdu")
     if len(paths) > 1:
         raise reject(process, arguments)
-    output = Writer(process)
 
-    async def merge(reader: Reader) -> None:
+    async def merge(reader: Reader, output: Writer) -> None:
         line = await reader.read_line()
         while line:
             text = check_text(process, line)
@@ -130,9 +126,7 @@ async def uniq(process: Process, arguments: list[str]) -> int:
             if ("d" if count == 1 else "u") not in options:
                 await output.write(f"{count:7} {text}\n" if "c" in options else f"{text}\n")
 
-    status = await read_inputs(process, paths, merge)
-    await output.flush()
-    return status
+    return await filter_inputs(process, paths, merge)
 
 
 async def tr(process: Process, arguments: list[str]) -> int:
