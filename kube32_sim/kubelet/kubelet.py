@@ -181,7 +181,7 @@ class Kubelet:
         async def attempt() -> None:
             nonlocal last
             try:
-                last = await self._resume() if mode == "resume" else None
+                last = await self._node.resume(await self._restore_pods()) if mode == "resume" else None
                 if last is None:
                     await self._register(mode)
             except UnreachableError:
@@ -204,9 +204,6 @@ class Kubelet:
             self._manager.power_on(self._clock.now())
             free = self._pods.compute_allocatable()
         await self._node.register(free, may_create=mode in ("register", "resume"))
-
-    async def _resume(self) -> LastHeartbeats | None:
-        return await self._node.resume(await self._restore_pods())
 
     async def _restore_pods(self) -> Amounts:
         """Take over the pods that are already running on the node, and return the resources that they leave free."""
@@ -264,9 +261,9 @@ class Kubelet:
         await self._throttle.acquire()
         if self._node.fault != self.state.fault:
             self._apply_fault(self._node.fault)
-            await self._renew_lease()
+            await self.lease.renew()
         if self._process_due_resets():
-            await self._renew_lease()
+            await self.lease.renew()
         await self._platform.before_pods(self._context)
         if self.state.is_running:
             await self._sync_due_pods()
@@ -284,10 +281,6 @@ class Kubelet:
             await self._signal.wait()
         finally:
             cancel_timer()
-
-    async def _renew_lease(self) -> None:
-        await self._node.wait_for_latency()
-        await try_call(self._clock, self._node.renew, f"renewing the lease of {self.name}")
 
     async def _sync_due_pods(self) -> None:
         for number, key in enumerate(self.state.list_due_pods(self._clock.now())):

@@ -11,6 +11,7 @@ from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apis.sim.container_behaviors import OOM_KILLED, ImagePull
 from kube32_sim.kubelet.pods.restarts import INITIAL_BACKOFF, build_backoff_event, compute_next_backoff, should_restart
 from kube32_sim.kubelet.runtime.interface import Attempt, RuntimeView
+from kube32_sim.kubelet.runtime.program import START_ERROR_EXIT_CODE
 from kube32_sim.kubelet.state.pod import (
     EXIT_POWER_LOSS,
     EXIT_SIGKILL,
@@ -24,8 +25,7 @@ from kube32_sim.kubelet.state.pod import (
 )
 from kube32_sim.kubelet.state.rejection import CONTAINER_CREATING, IMAGE_ERROR, Rejection
 
-EXIT_START_ERROR = 128
-_EXIT_REASONS = {EXIT_START_ERROR: "StartError", EXIT_SIGKILL: OOM_KILLED}
+_EXIT_REASONS = {START_ERROR_EXIT_CODE: "StartError", EXIT_SIGKILL: OOM_KILLED}
 _CONTAINER_FIELDS = ("name", "image", "env", "envFrom")
 
 
@@ -75,11 +75,11 @@ def fail_to_start(pod: JsonObject, state: PodState, runtime: RuntimeView, messag
     started = start_on_board(pod, state, runtime, now).state
     (container,) = started.containers
     terminated = TerminatedState(
-        code=EXIT_START_ERROR,
+        code=START_ERROR_EXIT_CODE,
         started=now,
         finished=now,
         message=message,
-        reason=_EXIT_REASONS[EXIT_START_ERROR],
+        reason=_EXIT_REASONS[START_ERROR_EXIT_CODE],
         container_id=runtime.derive_container_id(container.name, container.restarts),
     )
     events = [PodLifecycleEvent("Warning", "Failed", f"Error: {message}")]

@@ -15,7 +15,6 @@ from kube32_sim.kubelet.node.objects import (
     NodeBuilder,
     NodeCondition,
     format_amount,
-    format_amounts,
     index_conditions_by_type,
 )
 from kube32_sim.kubelet.node_types import KIB, NodeType
@@ -89,7 +88,7 @@ class BoardNodeBuilder(NodeBuilder):
 
     def format_resources(self, values: Mapping[str, int]) -> dict[str, str]:
         """Also list each resource under its `esp.io/` alias. An imported board gets only the aliases that it had."""
-        resources = format_amounts(values)
+        resources = super().format_resources(values)
         for name, alias in RESOURCE_ALIASES.items():
             if name in resources and (self.node_type.is_fully_specified or alias in resources):
                 resources[alias] = resources[name]

@@ -8,9 +8,9 @@ from collections.abc import Collection
 from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.annotations import CONTAINER_ID
-from kube32_sim.kubelet.board.lifecycle import EXIT_START_ERROR
 from kube32_sim.kubelet.node import addresses
 from kube32_sim.kubelet.runtime.container_ids import WASM_ID_PREFIX, format_container_id
+from kube32_sim.kubelet.runtime.program import START_ERROR_EXIT_CODE
 from kube32_sim.kubelet.state.pod import STATUS_UNKNOWN, ContainerState, PodState
 from kube32_sim.kubelet.state.rejection import CAPABILITY_FAILURE, CONFIG_ERROR, IMAGE_ERROR
 
@@ -45,7 +45,7 @@ def _has_run(container: ContainerState) -> bool:
     if container.running is not None:
         return True
     ended = container.terminated or container.last_terminated
-    return ended is not None and ended.code != EXIT_START_ERROR and ended.reason != STATUS_UNKNOWN
+    return ended is not None and ended.code != START_ERROR_EXIT_CODE and ended.reason != STATUS_UNKNOWN
 
 
 def _list_condition_types(state: PodState) -> tuple[str, ...]:

@@ -13,6 +13,7 @@ from kube32_sim.apis.core.pod.resources import compute_pod_requests_and_limits, 
 from kube32_sim.apis.core.pod.state import is_critical
 from kube32_sim.apis.core.taints import is_tolerated
 from kube32_sim.apis.sim.annotations import NodeFault
+from kube32_sim.kubelet.node.objects import format_amount
 from kube32_sim.kubelet.runtime.interface import DiskUsage, iter_containers
 from kube32_sim.kubelet.runtime.usage import PodUsage
 from kube32_sim.kubelet.state.pod import Termination
@@ -69,13 +70,16 @@ def build_pressure_eviction(
         threshold = quantity.parse_value(capacity) * _DISK_THRESHOLD_PERCENT // 100
     message = f"The node was low on resource: {resource}. "
     if threshold:
-        message += f"Threshold quantity: {_format_bytes(threshold)}, available: {_format_bytes(threshold // 2)}. "
+        message += (
+            f"Threshold quantity: {format_amount(resource, threshold)}, "
+            f"available: {format_amount(resource, threshold // 2)}. "
+        )
     for spec, _ in iter_containers(pod):
         used = usage.get(spec["name"], {}).get(resource, 0)
         request = get_nested(spec, "resources.requests.memory") or "0"
         if used > quantity.parse_value(request):
             message += (
-                f"Container {spec['name']} was using {_format_bytes(used)}, request is {request}, "
+                f"Container {spec['name']} was using {format_amount(resource, used)}, request is {request}, "
                 f"has larger consumption of {resource}. "
             )
     return Termination(EVICTED, message, now, EVICTION_GRACE_SECONDS, is_disruption=True)
@@ -114,7 +118,3 @@ def _iter_disk_volumes(pod: JsonObject) -> Iterable[tuple[str, str]]:
     for volume in pod["spec"].get("volumes") or ():
         if "emptyDir" in volume and not volume["emptyDir"].get("medium"):
             yield volume["name"], volume["emptyDir"].get("sizeLimit", "")
-
-
-def _format_bytes(amount: int) -> str:
-    return quantity.from_nanos(amount * quantity.NANO, quantity.BINARY_SI).text

@@ -13,7 +13,6 @@ from kube32_sim.kubelet.node.objects import (
     RESOURCE_FIELDS,
     NodeBuilder,
     NodeCondition,
-    format_amounts,
     format_uuid,
 )
 from kube32_sim.kubelet.node_types import NodeType
@@ -62,9 +61,6 @@ class LinuxNodeBuilder(NodeBuilder):
 
     def get_reported_amounts(self, free: Mapping[str, int], node: JsonObject | None) -> Mapping[str, int]:
         return free
-
-    def format_resources(self, values: Mapping[str, int]) -> dict[str, str]:
-        return format_amounts(values)
 
     def keeps_unknown_resources(self, before: JsonObject, status: JsonObject) -> bool:
         # An unchanged OS image means that the Node already ran Linux. Resources that its type lacks were then added by

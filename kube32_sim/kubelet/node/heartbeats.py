@@ -46,13 +46,17 @@ class LeaseRenewer:
             while True:
                 await self._request_needed.wait()
                 state.requested_at = min(state.requested_at, self._clock.now())
-                await self._node.wait_for_latency()
-                await try_call(self._clock, self._node.renew, f"renewing the lease of {self._node.name}")
+                await self.renew()
                 state.requested_at = inf
         finally:
             cancel()
             state.renew_at = None
             self._on_irregular_renewal()
+
+    async def renew(self) -> None:
+        """Renew the Lease once with a request, after the node's latency. A failure is only logged."""
+        await self._node.wait_for_latency()
+        await try_call(self._clock, self._node.renew, f"renewing the lease of {self._node.name}")
 
     def get_next_renewal_time(self) -> float | None:
         """Return the time at which the next renewal is expected. It is in the past if a renewal is overdue.

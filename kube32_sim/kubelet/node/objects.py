@@ -89,9 +89,9 @@ class NodeBuilder(ABC):
     def get_reported_amounts(self, free: Mapping[str, int], node: JsonObject | None) -> Mapping[str, int]:
         """Return the amounts for the `status.allocatable` of `node`."""
 
-    @abstractmethod
     def format_resources(self, values: Mapping[str, int]) -> dict[str, str]:
         """Format amounts for `status.capacity` or `status.allocatable`."""
+        return format_amounts(values)
 
     @abstractmethod
     def keeps_unknown_resources(self, before: JsonObject, status: JsonObject) -> bool:

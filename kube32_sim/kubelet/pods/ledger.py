@@ -3,6 +3,7 @@
 Kubelets and `preview` share this code. `linux/predicates.py` and `board/admission.py` extend it with their own rules.
 """
 
+from collections import Counter
 from collections.abc import Iterable
 
 from kube32_sim.apimachinery.quantity import parse_amount
@@ -22,18 +23,16 @@ class ResourceLedger:
     def __init__(self, node_type: NodeType) -> None:
         self._node_type = node_type
         self._total = node_type.compute_allocatable()
-        self._used: Amounts = {}
+        self._used: Counter[str] = Counter()
         self._owners: dict[Unit, str] = {}
 
     def add(self, grant: ResourceGrant) -> None:
-        for name, amount in grant.amounts.items():
-            self._used[name] = self._used.get(name, 0) + amount
+        self._used.update(grant.amounts)
         for unit in grant.units:
             self._owners[unit] = grant.owner
 
     def remove(self, grant: ResourceGrant) -> None:
-        for name, amount in grant.amounts.items():
-            self._used[name] -= amount
+        self._used.subtract(grant.amounts)
         for unit in grant.units:
             del self._owners[unit]
 

@@ -77,14 +77,13 @@ class PodData:
         self._tokens[audience, seconds] = (token, now + _TOKEN_RENEWAL_FRACTION * seconds)
         return token
 
-    async def read_keys(self, resource: DataResource, name: str) -> dict[str, bytes | None] | None:
-        """Return the decoded entries of a ConfigMap or Secret, or None if it cannot be read."""
-        obj = await self._read_object(resource, name)
-        return None if obj is None else decode_keys(resource, obj)
+    async def read_object(self, resource: DataResource, name: str) -> JsonObject | None:
+        """Return a ConfigMap or Secret in the pod's namespace, or None if it cannot be read."""
+        return await self._find(Resource("", "v1", resource), self._owner.pod["metadata"]["namespace"], name)
 
-    async def _read_object(self, resource: DataResource, name: str) -> JsonObject | None:
+    async def _find(self, resource: Resource, namespace: str, name: str) -> JsonObject | None:
         try:
-            return await self._client.get(Resource("", "v1", resource), self._owner.pod["metadata"]["namespace"], name)
+            return await self._client.get(resource, namespace, name)
         except ApiError as error:
             _raise_if_temporary(error)
             return None
@@ -127,11 +126,7 @@ class PodData:
         return str(-(-quantity.parse(amount or "0").nanos // divisor))  # rounded up
 
     async def _read_allocatable(self, node_name: str, resource: str) -> str | None:
-        try:
-            node = await self._client.get(NODES, "", node_name)
-        except ApiError as error:
-            _raise_if_temporary(error)
-            return None
+        node = await self._find(NODES, "", node_name)
         allocatable: dict[str, str] = get_nested(node, "status.allocatable") or {}
         return allocatable.get(resource)
 
@@ -219,7 +214,7 @@ class PodData:
         name = reference.get("name", "")
         data = (started.environment_sources or {}).get((resource, name)) if started else None
         if data is None:
-            obj = await self._read_object(resource, name)
+            obj = await self.read_object(resource, name)
             if obj is None:
                 return {} if reference.get("optional") else {UNKNOWN_KEYS: None}
             data = obj.get("data") or {}

@@ -9,7 +9,7 @@ from kube32_sim.apimachinery.meta import get_annotations, get_nested
 from kube32_sim.apimachinery.quantity import is_quantity, parse_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_sidecar
-from kube32_sim.apis.sim.annotations import MEMORY_USAGE, is_job_or_hook_pod
+from kube32_sim.apis.sim.annotations import LOG, MEMORY_USAGE, is_job_or_hook_pod
 from kube32_sim.apis.sim.container_behaviors import AttemptBehavior, ContainerBehavior, ImagePull
 from kube32_sim.client import Client
 from kube32_sim.kubelet.runtime import commands, network_files, ports, sources, unsimulated
@@ -246,7 +246,7 @@ class PodRuntime:
         if not message and exit_code and policy == "FallbackToLogsOnError":
             tail = self._node.runtime.logs.get_tail(self.pod, attempt.name, attempt.restart_count)
             # Fall back to the behavior's log, which an attempt that ends as soon as it starts has not written yet.
-            message = sources.get_annotated_log(self.pod) or tail.decode(errors="replace") or run.log or ""
+            message = get_annotations(self.pod).get(LOG) or tail.decode(errors="replace") or run.log or ""
         if not message:
             return ""
         share = MAX_POD_TERMINATION_MESSAGES_LENGTH // len([*iter_containers(self.pod)])

@@ -7,13 +7,11 @@ that order (see docs/reference/containers.md).
 from math import inf
 from typing import Literal, NamedTuple, get_args
 
-from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.hosts import is_loopback
 from kube32_sim.apis.sim.annotations import (
     EXIT_CODE,
     FOREVER,
-    LOG,
     READY_AFTER_SECONDS,
     RUN_SECONDS,
     parse_exit_code,
@@ -214,10 +212,6 @@ def has_script(behavior: ContainerBehavior | None) -> bool:
 def _is_end_annotated(pod: JsonObject) -> bool:
     annotated = parse_annotations(pod)
     return annotated.duration is not None or annotated.exit_code is not None
-
-
-def get_annotated_log(pod: JsonObject) -> str | None:
-    return get_annotations(pod).get(LOG)
 
 
 def _first[T](*values: T | None, default: T) -> T:

@@ -8,7 +8,7 @@ import pytest
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.kube32.node_files import CARD_RESOURCE
 from kube32_sim.apis.kube32.peripherals import PSRAM
-from kube32_sim.kubelet.board.admission import BoardLedger, compute_board_usage, get_grant_restore_sort_key
+from kube32_sim.kubelet.board.admission import BoardLedger, compute_board_usage
 from kube32_sim.kubelet.node_types import KIB, get_builtin_node_types
 from kube32_sim.kubelet.platforms import select_platform
 from kube32_sim.kubelet.pods.ledger import ResourceLedger
@@ -174,7 +174,7 @@ def test_allocatable_counts_bus_pins_but_not_infrared_led() -> None:
 
 def test_restored_counted_claims_do_not_take_named_pins() -> None:
     ledger, restored = board("generic"), []
-    for obj in sorted([pod_claiming("gpio"), pod_claiming("gpio-1")], key=get_grant_restore_sort_key):
+    for obj in sorted([pod_claiming("gpio"), pod_claiming("gpio-1")], key=BoardLedger.get_restore_sort_key):
         ledger.add(grant := ledger.restore(obj))
         restored.append((obj, units(grant)))
     assert restored == [(pod_claiming("gpio-1"), {"gpio1"}), (pod_claiming("gpio"), {"gpio2"})]

@@ -214,7 +214,7 @@ class ContainerVolumes:
         if pending and self._projections:
             self._cancel_timer = clock.call_at(min(pending), self.schedule_update)
         for mounted in tuple(self._projections):
-            projection = await self._read_projection(mounted.volume)
+            projection = await read_projection(self._data, self._owner, mounted.volume)
             # Many programs reload when a file is written, so leave an unchanged volume alone, as a kubelet does.
             if not self._projections or not projection.is_complete or projection == mounted.contents:
                 continue
@@ -226,11 +226,6 @@ class ContainerVolumes:
                 mounted.contents = projection
             except (LaunchError, OSError) as error:
                 self._warn(f'its volume "{mounted.volume}" cannot be updated: {error}')
-
-    async def _read_projection(self, name: str) -> Projection:
-        pod = self._owner.pod
-        held = self._owner.record.list_held_versions(self._owner.clock.now())
-        return await read_projection(self._data, pod, find_volume(pod, name), held)
 
     def _is_read_only(self, mount: JsonObject) -> bool:
         volume = find_volume(self._owner.pod, mount["name"])
@@ -247,7 +242,7 @@ class ContainerVolumes:
         ]
 
     async def _project(self, name: str, mount_point: Path, sub_path: str) -> None:
-        projection = await self._read_projection(name)
+        projection = await read_projection(self._data, self._owner, name)
         if not projection.is_complete:
             self._warn(f'its volume "{name}" lacks files, because a source is missing or not simulated')
         files = self._workspace.write_projection(mount_point, projection.files, posixpath.normpath(sub_path))

@@ -3,9 +3,9 @@
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
-from kube32_sim.apimachinery.meta import get_name
+from kube32_sim.apimachinery.meta import get_labels, get_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.discovery.endpoints import resolve_target_port
+from kube32_sim.apis.discovery.endpoints import resolve_target_port, selects_pods
 from kube32_sim.kubelet.runtime.network_files import list_hostnames
 
 
@@ -80,8 +80,5 @@ def format_hosts_entries(pod: JsonObject, services: Iterable[LocalService], api_
 
 
 def _selects(service: JsonObject, pod: JsonObject) -> bool:
-    selector = service["spec"].get("selector")
-    if not selector or service["spec"].get("type") == "ExternalName":
-        return False
-    labels = pod["metadata"].get("labels") or {}
-    return bool(service["metadata"]["namespace"] == pod["metadata"]["namespace"] and selector.items() <= labels.items())
+    is_in_namespace = service["metadata"]["namespace"] == pod["metadata"]["namespace"]
+    return is_in_namespace and selects_pods(service) and service["spec"]["selector"].items() <= get_labels(pod).items()

@@ -10,7 +10,7 @@ from kube32_sim.apimachinery.remote_command import KILLED_EXIT_CODE, ProcessStre
 from kube32_sim.client import UnreachableError
 from kube32_sim.kubelet.runtime import unsimulated
 from kube32_sim.kubelet.runtime.container_ids import compute_digest
-from kube32_sim.kubelet.runtime.interface import HookKind, ProbeResult, find_volume
+from kube32_sim.kubelet.runtime.interface import HookKind, ProbeResult
 from kube32_sim.kubelet.runtime.pod_data import PodData
 from kube32_sim.kubelet.runtime.pod_handle import PodHandle
 from kube32_sim.kubelet.runtime.program import ProgramListener
@@ -75,9 +75,7 @@ class ContainerShell:
         for mount in spec.get("volumeMounts") or ():
             name = mount["name"]
             if (mount.get("subPath") or mount.get("subPathExpr")) and not self._owner.find_writable_volume(name):
-                pod = self._owner.pod
-                held = {**self._owner.record.list_held_versions(self._owner.clock.now()), **record.original_sources}
-                projections[name] = await read_projection(self._data, pod, find_volume(pod, name), held)
+                projections[name] = await read_projection(self._data, self._owner, name, record.original_sources)
         return ShellInputs(environment, projections)
 
     def open(self, inputs: ShellInputs) -> ShellState:
@@ -210,10 +208,8 @@ class ContainerShell:
         if self._owner.find_writable_volume(lazy.name) is not None:
             session.give_up(NotSimulated(f'it needs the host path of the volume "{lazy.name}", which is unknown'))
             return True
-        pod = self._owner.pod
-        held = self._owner.record.list_held_versions(self._owner.clock.now())
         try:
-            projection = await read_projection(self._data, pod, find_volume(pod, lazy.name), held)
+            projection = await read_projection(self._data, self._owner, lazy.name)
         except errors.ApiError, UnreachableError:
             # As on a real node, a volume keeps its files during an outage. Only one that has none yet must wait.
             if lazy.digest is None:

@@ -4,16 +4,23 @@ from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod import PROJECTED_VOLUME_TYPES
 from kube32_sim.apis.sim.unknown_data import UNKNOWN_KEYS
-from kube32_sim.kubelet.runtime.interface import get_security_setting, iter_containers
+from kube32_sim.kubelet.runtime.interface import find_volume, get_security_setting, iter_containers
 from kube32_sim.kubelet.runtime.mounted_sources import DataResource, SourceVersions
 from kube32_sim.kubelet.runtime.pod_data import PodData, decode_keys
+from kube32_sim.kubelet.runtime.pod_handle import PodHandle
 from kube32_sim.kubelet.runtime.scripts.inputs import ProjectedFile, Projection
 
 
 async def read_projection(
-    data: PodData, pod: JsonObject, spec: JsonObject, held: SourceVersions | None = None
+    data: PodData, owner: PodHandle, name: str, pinned: SourceVersions | None = None
 ) -> Projection:
-    """Return the files of the pod's volume `spec`. The objects in `held` replace their current versions."""
+    """Return the files of the pod's volume `name`.
+
+    The ConfigMaps and Secrets in `pinned` replace both the current versions and those that the pod still holds.
+    """
+    pod = owner.pod
+    spec = find_volume(pod, name)
+    held = {**owner.record.list_held_versions(owner.clock.now()), **(pinned or {})}
     settings = next(spec[kind] for kind in PROJECTED_VOLUME_TYPES if spec.get(kind) is not None)
     mode = settings.get("defaultMode", 0o644)
     files: list[ProjectedFile] = []
@@ -26,7 +33,7 @@ async def read_projection(
         elif source.get("serviceAccountToken"):
             files.append(await _read_token(data, pod, source["serviceAccountToken"], mode))
         elif source.get("configMap") or source.get("secret"):
-            is_complete &= await _read_keys(data, source, held or {}, mode, files)
+            is_complete &= await _read_keys(data, source, held, mode, files)
         else:
             # The source is a trust bundle or a pod certificate, whose files are not simulated.
             is_complete = False
@@ -50,13 +57,10 @@ async def _read_keys(
     resource: DataResource = "configmaps" if source.get("configMap") else "secrets"
     reference = source.get("configMap") or source["secret"]
     name = reference.get("secretName") or reference.get("name", "")
-    if (resource, name) in held:
-        version = held[resource, name]
-        keys = None if version is None else decode_keys(resource, version)
-    else:
-        keys = await data.read_keys(resource, name)
-    if keys is None:
+    version = held[resource, name] if (resource, name) in held else await data.read_object(resource, name)
+    if version is None:
         return bool(reference.get("optional"))
+    keys = decode_keys(resource, version)
     items = reference.get("items") or [{"key": key, "path": key} for key in keys if key != UNKNOWN_KEYS]
     available = [item for item in items if item["key"] in keys]
     files += (

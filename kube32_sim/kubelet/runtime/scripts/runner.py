@@ -9,7 +9,7 @@ from typing import Protocol
 from kube32_sim.apimachinery.clock.activity import Signal
 from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.clock.timers import Callback, do_nothing
-from kube32_sim.apimachinery.util.tasks import yield_to_loop
+from kube32_sim.apimachinery.util.tasks import cancel_and_wait, yield_to_loop
 from kube32_sim.kubelet.runtime.scripts.network import ClusterNetwork
 from kube32_sim.shell import Budget, NotSimulated, Output, Session, Volume
 
@@ -166,9 +166,7 @@ class ScriptRunner:
             self._deferred[callback] = None
 
     async def stop(self) -> None:
-        if self._task is not None:
-            self._task.cancel()
-            await asyncio.wait([self._task])
+        await cancel_and_wait(self._task)
 
     async def _run(self) -> None:
         try:
