@@ -12,6 +12,7 @@ from tests.integration.features.preview.acting.questions import (
     check_explain,
     check_nodes_needed,
     check_nodes_to_survive,
+    check_purchase,
     check_random_question,
     has_all_pods,
 )
@@ -586,3 +587,22 @@ def test_explanation_omits_a_priority_at_which_two_replicas_would_preempt_a_daem
     remedies = list_remedies(ask_about(scenario, "--explain", "web-0"))
     assert "board" in remedies
     assert "priority" not in remedies
+
+
+@pytest.mark.parametrize("options", [(), ("node",)])
+def test_second_plan_leaves_out_no_pod_that_the_first_one_places(options):
+    """With nodes first, two daemons find no room. With two nodes in zone b afterwards, `old` does not instead."""
+    nodes = [build_node(f"n{number}", "esp32", zone) for number, zone in enumerate("aba")]
+    existing = [
+        build_workload("Job", "task", "60Ki", 2, nodeSelector={ZONE: "a"}),
+        build_workload("Deployment", "old", "160Ki", 2, nodeSelector={ZONE: "a"}),
+        build_workload("DaemonSet", "agent", "16Ki"),
+        build_workload("Pod", "bare", "40Ki"),
+    ]
+    manifests = [
+        build_workload("Job", "batch", "60Ki", 3),
+        build_workload("Deployment", "web", "90Ki", 2),
+        build_workload("DaemonSet", "monitor", "30Ki"),
+    ]
+    scenario = Scenario({"firmware": "0.1"}, nodes, existing, manifests)
+    assert not check_purchase(scenario, options).startswith("wrong")
