@@ -115,8 +115,8 @@ class Snapshot:
         if self._layout != table.layout:
             self.names = sorted(self.nodes)
             self.rows = {name: row for row, name in enumerate(self.names)}
-            self._node_results = {}
-            self._pod_sums = {}
+            self._node_results.clear()
+            self._pod_sums.clear()
             self._log = []
         if len(self._log) > MAX_LOG_LENGTH:
             trimmed = len(self._log) - MAX_LOG_LENGTH // 2

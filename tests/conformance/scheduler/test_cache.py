@@ -7,6 +7,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod import REQUIRED
 from kube32_sim.scheduler.interface import SchedulingAlgorithm
 from kube32_sim.scheduler.kubernetes import snapshot
+from kube32_sim.scheduler.kubernetes.profiles import DEFAULT_CONFIG
 from tests.conformance.scheduler.generator import NODE_NAMES, ObjectGenerator, namespaces
 from tests.conformance.scheduler.results import build_algorithm, put_objects, simulate
 from tests.support.objects import container, node, pod, with_kind
@@ -48,6 +49,21 @@ def test_updated_cache_agrees_with_new_cache(seed: int, monkeypatch: pytest.Monk
             assert simulate(algorithm, probe) == simulate(build_algorithm(hypothetical.values()), probe)
         change_cluster(generator, algorithm, objects)
         assert simulate(algorithm, probe) == simulate(build_algorithm(objects.values()), probe)
+
+
+def test_cache_forgets_its_oldest_results(monkeypatch):
+    monkeypatch.setattr(snapshot, "MAX_CACHED_ARRAYS", 2)
+    view = snapshot.Snapshot(build_algorithm([with_kind("Node", node("a"))]).cache, DEFAULT_CONFIG)
+    view.update()
+    computed = []
+
+    def compute(_, number):
+        computed.append(number)
+        return number
+
+    for number in (1, 2, 3, 3, 1):
+        view.get_or_compute(compute, number)
+    assert computed == [1, 2, 3, 1]
 
 
 @pytest.mark.parametrize(
