@@ -7,7 +7,6 @@ from contextlib import suppress
 from numbers import Real
 
 from kube32_sim.apimachinery.mock_defenses.unmocked import timedelta
-from kube32_sim.apimachinery.util.integers import MAX_INT64
 from kube32_sim.apimachinery.util.usage_errors import UsageValueError
 
 NANOSECONDS_PER_UNIT = {
@@ -20,6 +19,7 @@ NANOSECONDS_PER_UNIT = {
     "m": 60 * 10**9,
     "h": 3600 * 10**9,
 }
+MAX_GO_NANOSECONDS = 2**63 - 1  # about 292 years
 
 _PART = re.compile(r"([0-9]*+)\.?([0-9]*+)([^.0-9]*+)")
 _SECONDS = re.compile(r"[0-9]+(?:\.[0-9]*)?|\.[0-9]+")
@@ -28,7 +28,7 @@ _MAX_SECONDS = sys.float_info.max / 10**9
 _MAX_FRACTION_DIGITS = 19  # Go ignores the rest too.
 
 
-def parse_go_duration(text: str, *, max_nanoseconds: float = MAX_INT64) -> int:
+def parse_go_duration(text: str, *, max_nanoseconds: float = MAX_GO_NANOSECONDS) -> int:
     """Parse a signed duration into nanoseconds like Go's `time.ParseDuration`, or raise ValueError with its message."""
     rest = text[1:] if text[:1] in ("-", "+") else text
     quoted = json.dumps(text, ensure_ascii=False)
