@@ -18,7 +18,7 @@ DELAY_REQUESTS = """
 
 def open_page(browser: Browser, url: str, state: str = "live", *, query: str = "") -> Browser:
     browser.get(f"{url}/ui/?{query}" if query else f"{url}/ui/")
-    browser.wait(f"document.body.dataset.connection === '{state}'")
+    browser.wait(f"document.body?.dataset.connection === '{state}'")
     for name in ("services", "workloads"):  # A list that loads later would move what the test is about to click.
         browser.wait(f"document.querySelector(':is(#{name}, #{name}-note):not(:empty)')")
     browser.run("await new Promise(requestAnimationFrame)")  # The page draws listed objects in the next frame.

@@ -143,7 +143,7 @@ def test_administrator_of_a_namespace_can_choose_it(browser: Browser, tmp_path: 
         browser.click("#close-details")
         browser.type("#namespace", "dev")
         browser.press(Keys.ENTER)
-        browser.wait("document.body.dataset.connection === 'live'")
+        browser.wait("document.body?.dataset.connection === 'live'")
         assert browser.texts("#pod-list .phase") == ["Running", "Running"]
         wait_for_text(browser, "#workloads", "2 of 2 replicas ready")
         assert browser.current_url.endswith("?namespace=dev")

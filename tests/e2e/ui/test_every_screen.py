@@ -119,7 +119,7 @@ def test_log_keeps_its_meaning_and_sign_out_leaves_nothing(screen: Browser, serv
     assert screen.run("return document.querySelector('#details-body').clientHeight") > 200
     screen.run("document.querySelector('#forget').focus()")
     screen.press(Keys.ENTER)
-    screen.wait("document.body.dataset.connection === 'denied'")
+    screen.wait("document.body?.dataset.connection === 'denied'")
     left = screen.run(
         "return document.documentElement.outerHTML + location + document.querySelector('#manifest').value"
     )

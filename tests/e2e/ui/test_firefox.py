@@ -15,7 +15,7 @@ from tests.support.servers import running_server
 
 pytestmark = pytest.mark.slow
 
-LIVE = "document.body.dataset.connection === 'live'"
+LIVE = "document.body?.dataset.connection === 'live'"
 
 
 @pytest.fixture(scope="module")

@@ -41,7 +41,7 @@ HOLD_REQUESTS = """
 
 
 def wait_for_connection(browser: Browser, status: str) -> None:
-    browser.wait(f"document.body.dataset.connection === '{status}'")
+    browser.wait(f"document.body?.dataset.connection === '{status}'")
 
 
 @contextmanager

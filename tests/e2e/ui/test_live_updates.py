@@ -92,7 +92,7 @@ def test_expired_watch_triggers_relist(browser: Browser, fake: FakeApi) -> None:
     fake.objects["nodes"] = [watched_node("new")]
     fake.send("nodes", "ERROR", {"kind": "Status", "code": 410, "reason": "Expired", "message": "too old"})
     wait_for_boards(browser, "new")
-    browser.wait("document.body.dataset.connection === 'live'")
+    browser.wait("document.body?.dataset.connection === 'live'")
 
 
 def test_page_shows_disconnect_and_reloads_from_new_server(browser: Browser, tmp_path: Path) -> None:
@@ -101,11 +101,11 @@ def test_page_shows_disconnect_and_reloads_from_new_server(browser: Browser, tmp
     with killable_server(tmp_path, "--port", port, "--nodes", "1") as first:
         open_page(browser, first.url)
         wait_for_boards(browser, "esp32-node-01")
-    browser.wait("document.body.dataset.connection === 'lost'")
+    browser.wait("document.body?.dataset.connection === 'lost'")
     browser.wait("document.querySelector('#connection').innerText.startsWith('Disconnected, retrying')")
     assert browser.texts("#boards h3") == ["esp32-node-01"], "the last known state stays visible"
     with running_server(tmp_path / "second", "--port", port, "--nodes", "linux=1"):
-        browser.wait("document.body.dataset.connection === 'live'")
+        browser.wait("document.body?.dataset.connection === 'live'")
         wait_for_boards(browser, "linux-0")
 
 
@@ -126,7 +126,7 @@ def test_forbidden_user_is_prompted_for_token(browser: Browser, tmp_path: Path) 
         assert browser.run("return document.querySelector('#token').value") == ""
         open_page(browser, server.url)  # the token survives a reload
         browser.click("#forget")
-        browser.wait("document.body.dataset.connection === 'denied'")
+        browser.wait("document.body?.dataset.connection === 'denied'")
         wait_for_boards(browser)
 
 

@@ -40,7 +40,7 @@ def test_namespace_that_does_not_exist_is_named(page: Browser) -> None:
     page.press(Keys.ENTER)
     wait_for_text(page, "#no-namespace", "There is no namespace devv.")
     page.back()
-    page.wait("document.body.dataset.connection === 'live' && !document.querySelector('#no-namespace').innerText")
+    page.wait("document.body?.dataset.connection === 'live' && !document.querySelector('#no-namespace').innerText")
 
 
 def test_double_click_on_the_map_opens_the_node_of_its_first_click(browser: Browser, fake: FakeApi) -> None:
