@@ -56,7 +56,7 @@ def fits_only_in_turn(cluster: ClusterCopy, workloads: Sequence[Workload]) -> bo
 def is_room_tight(cluster: ClusterCopy) -> bool:
     """Return whether another order could leave one of the experiment's new pods without room."""
     created = filter(None, map(cluster.store.get_by_uid, cluster.experiment.log.created))
-    return not all(_fits_twice(cluster, pod.key, pod.get_object()) for pod in created if not pod.deleting)
+    return bool(_list_tight_pods(cluster, {pod.key: pod.get_object() for pod in created if not pod.deleting}))
 
 
 def _try_orders(
@@ -73,7 +73,7 @@ def _try_orders(
     if len(set(workloads.values())) < 2:
         return []
     placed = {key: entry for key in objects if (entry := cache.get_assigned_pod(key))}
-    contested = dict.fromkeys(workloads[key] for key, pod in objects.items() if not _fits_twice(cluster, key, pod))
+    contested = dict.fromkeys(workloads[key] for key in _list_tight_pods(cluster, objects))
     if not contested or not placed:
         return []
     pods = [
@@ -227,17 +227,23 @@ def _build_ledger(cluster: ClusterCopy, node: str, *, without: Collection[str] =
     return ledger
 
 
-def _fits_twice(cluster: ClusterCopy, key: str, pod: JsonObject) -> bool:
-    """Return whether a pod's node has room for it a second time, so that another order is unlikely to leave it out.
+def _list_tight_pods(cluster: ClusterCopy, pods: Mapping[str, JsonObject]) -> list[str]:
+    """Return the keys of the pods that are pending, or whose node could not take the largest of the pods as well.
 
-    That is false for a pending pod, and true for one that needs no room because it has ended.
+    Another order is unlikely to leave out any of the others.
     """
     cache = cluster.scheduler.cache
-    entry = cache.get_assigned_pod(key)
-    if entry is None or entry.node is None:
-        return key not in cache.waiting
-    ledger = _build_ledger(cluster, entry.node.name)
-    if ledger and isinstance(ledger.check(pod), Rejection):
-        return False
-    requested = entry.spec.request.amounts[: len(cache.model.resources)]
-    return all(amount <= max(free, 0) for amount, free in zip(requested, entry.node.free, strict=False))
+    entries = {key: entry for key in pods if (entry := cache.get_assigned_pod(key))}
+    requests = (entry.spec.request.amounts[: len(cache.model.resources)] for entry in entries.values())
+    largest = [max(amounts) for amounts in zip(*requests, strict=False)]
+
+    def is_tight(key: str) -> bool:
+        node = entries[key].node if key in entries else None
+        if node is None:
+            return key in cache.waiting
+        ledger = _build_ledger(cluster, node.name)
+        if ledger and isinstance(ledger.check(pods[key]), Rejection):
+            return True
+        return any(amount > max(free, 0) for amount, free in zip(largest, node.free, strict=False))
+
+    return list(filter(is_tight, pods))

@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from tests.integration.features.preview.acting.fleets import MODEL, build_machine
 from tests.integration.features.preview.acting.questions import (
     QUESTIONS,
     Answer,
@@ -606,3 +607,15 @@ def test_second_plan_leaves_out_no_pod_that_the_first_one_places(options):
     ]
     scenario = Scenario({"firmware": "0.1"}, nodes, existing, manifests)
     assert not check_purchase(scenario, options).startswith("wrong")
+
+
+def test_failure_is_a_race_if_a_larger_pod_can_take_the_room_of_two_small_ones():
+    """If `small` comes first, n1 is left with room for another of its pods, but not for one of `large`."""
+    places = [("400Gi", "a"), ("200Gi", "b"), ("200Gi", "c"), ("400Gi", "c")]
+    nodes = [build_machine(f"n{number}", *place) for number, place in enumerate(places)]
+    for node in nodes:
+        node["metadata"]["labels"][MODEL] = node["status"]["capacity"]["memory"]
+    existing = [build_workload("Deployment", "large", "80Gi", 2)]
+    manifests = [build_workload("Deployment", "small", "40Gi", 4, nodeSelector={MODEL: "200Gi"})]
+    answer = ask_about(Scenario(KUBERNETES, nodes, existing, manifests), "--survive", "zone")
+    assert answer.judge(holds=True) == "race"

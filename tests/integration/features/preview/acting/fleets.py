@@ -37,7 +37,7 @@ def generate_fleet(rng: random.Random, scheduler: str) -> Scenario:
     nodes = []
     for number in range(rng.randint(max(len(types), len(zones)), 5)):
         model = number if number < len(types) else rng.randrange(len(types))
-        build = build_node if has_boards else _build_machine
+        build = build_node if has_boards else build_machine
         node = build(f"n{number}", types[model], zones[number % len(zones)])
         node["metadata"]["labels"][MODEL] = str(model)
         nodes.append(node)
@@ -63,7 +63,7 @@ def generate_fleet(rng: random.Random, scheduler: str) -> Scenario:
     )
 
 
-def _build_machine(name: str, memory: str, zone: str) -> JsonObject:
+def build_machine(name: str, memory: str, zone: str) -> JsonObject:
     node = build_node(name, "{}", zone)
     node["metadata"]["labels"][HOSTNAME] = name
     return {**node, "status": {"capacity": {"cpu": "4", "memory": memory, "pods": "110"}}}
@@ -77,7 +77,7 @@ def build_nodes(scenario: Scenario, places: Sequence[tuple[str, str]]) -> list[J
         number = sum(other == like for other, _ in places[: index + 1])
         original = originals[like]
         if "status" in original:
-            node = _build_machine(f"{like}-new-{number}", original["status"]["capacity"]["memory"], zone)
+            node = build_machine(f"{like}-new-{number}", original["status"]["capacity"]["memory"], zone)
         else:
             node = build_node(f"{like}-new-{number}", original["metadata"]["annotations"][RUNS_AS], zone)
         if MODEL in original["metadata"]["labels"]:
