@@ -29,8 +29,7 @@ def render_nodes_needed(profile: str, result: NodesNeeded) -> tuple[str, JsonObj
         lines += _format_steps(plan)
     if other := result.nodes_last:
         needed["afterManifests"] = _serialize_plan(other, has_survival=has_survival)
-        cost = f"only {pluralize(other.total, 'more node')}" if other.total else "no more nodes"
-        lines += ["", f"In another order, it takes {cost}.", *_format_steps(other)]
+        lines += ["", f"In another order, it takes only {pluralize(other.total, 'more node')}.", *_format_steps(other)]
     status: JsonObject = {"nodesNeeded": needed}
     if result.survival:
         status["survival"] = serialize_analysis(result.survival, None)

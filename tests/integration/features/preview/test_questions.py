@@ -376,18 +376,6 @@ def test_drain_leaves_a_mirror_pod_alone(preview_files, has_owner):
     assert drain["stranded"] == []
 
 
-def test_pod_that_fits_on_no_node_does_not_hide_the_second_plan_for_the_others(preview_files):
-    manifests = [
-        workload("small", 8, containers=requesting("500m")),
-        workload("large", 2, containers=requesting("3600m")),
-        named_pod("huge", containers=requesting("9")),
-    ]
-    needed = status_of(preview_files([machine("a"), machine("b")], manifests, "--nodes-needed"))["nodesNeeded"]
-    assert needed["unplaced"] == ["default/huge"]
-    assert needed["total"] == 8
-    assert needed["afterManifests"]["total"] == 2
-
-
 def test_nodes_needed_finds_that_fewer_suffice_if_they_come_first(preview_files):
     # Two small pods leave no room for a large one on the existing node, but spread out if the new nodes exist.
     small = [named_pod(f"small-{n}", containers=requesting("1")) for n in range(3)]

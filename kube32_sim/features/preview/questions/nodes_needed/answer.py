@@ -118,10 +118,9 @@ async def count_needed_nodes(
 
         result = await PurchaseSearch(trials, estimate, templates, add_nodes_first).find_fewest()
         fewer = None
-        # No failure is tried while a pod does not run, so the second plan could not promise that the others survive.
-        if manifests and not (failures and estimate.hopeless_pods):
+        if manifests and not estimate.hopeless_pods:
             search = PurchaseSearch(trials, estimate, templates, add_nodes_last)
-            fewer = await search.find_fewer_than(result)
+            fewer = await search.find_fewer_than(result.assessment.total)
         has_daemon_race = bool(copy.store.count(DAEMONSETS) and list_pending_pods(copy))
         answer = await _finish(copy, result.assessment.plan, result.timing, failures)
         if result.luckier:

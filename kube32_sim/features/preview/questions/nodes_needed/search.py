@@ -129,13 +129,10 @@ class PurchaseSearch:
             self._results = defaultdict(dict, {purchase: self._results[purchase] for purchase in largest})
         return await self._search(partial(self._find_among, [best])) or self._get_worst(best)
 
-    async def find_fewer_than(self, other: Result) -> Result | None:
-        """Return fewer nodes than `other` has that are enough, apart from those of its pods that fit on no node."""
-        self._goal = other.shortfall if self._estimate.hopeless_pods else ENOUGH
-        total = other.assessment.total
+    async def find_fewer_than(self, total: int) -> Result | None:
+        """Return the fewest nodes that are enough, if they are fewer than `total`."""
         promising = list(self._iter_promising(total - 1)) if total > 1 else []
-        found = await self._search(partial(self._find_among, promising))
-        return found if found and set(found.assessment.unplaced) <= set(other.assessment.unplaced) else None
+        return await self._search(partial(self._find_among, promising))
 
     async def _search(self, find_start: Callable[[], Awaitable[Purchase | None]]) -> Result | None:
         while (start := await find_start()) is not None:

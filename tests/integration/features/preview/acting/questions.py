@@ -142,15 +142,11 @@ def move_pods(cluster: Kube32, scenario: Scenario, keys: Sequence[str]) -> None:
 
 
 class Purchase(NamedTuple):
-    """The nodes to add, and the pods to move afterwards. With `is_last`, the file is applied before both.
-
-    The purchase does not claim to help the workloads in `unhelped`.
-    """
+    """The nodes to add, and the pods to move afterwards. With `is_last`, the file is applied before both."""
 
     nodes: Sequence[JsonObject] = ()
     moves: Sequence[str] = ()
     is_last: bool = False
-    unhelped: Sequence[str] = ()
 
 
 def read_purchase(scenario: Scenario, plan: JsonObject) -> Purchase:
@@ -168,7 +164,6 @@ def start_with_file(scenario: Scenario, purchase: Purchase | None) -> Iterator[K
         wanted = list(scenario.manifests)
         if purchase is not None:
             wanted += list_surviving_workloads(cluster, scenario)
-            wanted = [obj for obj in wanted if obj["metadata"]["name"] not in purchase.unhelped]
             if purchase.is_last:
                 apply(cluster, scenario.manifests)
             apply(cluster, purchase.nodes)
@@ -204,10 +199,8 @@ def check_purchase(scenario: Scenario, options: Sequence[str], *, is_fleet: bool
             move_pods(cluster, scenario, purchase.moves)
             return ask(cluster, scenario.manifests, *question or ["--nodes-needed"]).judge(holds=True) != "race"
 
-    if "afterManifests" in needed:
-        unhelped = list(map(get_workload_name, needed["unplaced"]))
-        if not holds(read_purchase(scenario, needed["afterManifests"])._replace(unhelped=unhelped)):
-            return "wrong yes"
+    if "afterManifests" in needed and not holds(read_purchase(scenario, needed["afterManifests"])):
+        return "wrong yes"
     if answer.is_yes:
         verdict = answer.judge(holds=holds(read_purchase(scenario, needed)))
     else:
