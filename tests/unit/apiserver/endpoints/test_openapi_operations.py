@@ -121,12 +121,15 @@ def test_patch_and_list_declare_media_types() -> None:
 
 
 def test_every_published_resource_path_resolves() -> None:
+    resolved = set()
     for path, spec in paths("v2").items():
         methods = {"head": "GET", "options": "GET"}
         for method in set(spec) - {"parameters"}:
             info = parse(methods.get(method, method.upper()), path.replace("{", "").replace("}", ""))
             if info.kind == "resource":
                 resolve(TABLE, info)
+                resolved.add((info.group, info.plural))
+    assert resolved == {(resource_type.group, resource_type.plural) for resource_type in TABLE}
 
 
 def test_discovery_and_version_operations_are_published() -> None:
