@@ -98,7 +98,7 @@ class Environment:
 
 
 class Program:
-    """A type-checked CEL expression that can be evaluated. The `type` attribute is its result type."""
+    """A type-checked CEL expression that can be evaluated."""
 
     __slots__ = ("_environment", "_root", "source")
 

@@ -53,9 +53,8 @@ def create_status_updater(registry: Registry) -> Callable[[StoredObject], Awaita
             status = {"observedGeneration": generation, "typeChecking": type_checking}
             return {**obj, "metadata": dict(obj["metadata"]), "status": {**(obj.get("status") or {}), **status}}
 
-        latest = registry.store.get(
-            VALIDATING_POLICIES, stored.key
-        )  # The policy can change while type checking is offloaded.
+        # The policy can change while type checking is offloaded.
+        latest = registry.store.get(VALIDATING_POLICIES, stored.key)
         if latest and latest.uid == current.uid and latest.get_object()["metadata"].get("generation") == generation:
             await registry.patch(request, set_status)
 
