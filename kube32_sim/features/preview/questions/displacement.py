@@ -53,7 +53,7 @@ class DisplacementCheck:
                 reported.add(get_namespaced_name(pod))
         self._audit.report(fates, reported)
         _note_caveats(cluster, displaced, nodes)
-        racing = list_order_dependent_workloads(cluster, displaced=uids)
+        racing = list_order_dependent_workloads(cluster, displaced=uids, is_staggered=len(nodes) > 1)
         cluster.warnings.add(Kind.RACE, (workload.display_name for workload in racing), race=REPLACEMENT_RACE)
         await self._watch_replacements(fates)
         if stranded:

@@ -4,9 +4,11 @@ The copy runs one order. A cluster's order depends on generated names, and on th
 Other orders are tried with the scheduler alone, which is much quicker than a trial.
 """
 
-from collections import Counter, defaultdict
+import functools
+from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from itertools import islice
+from dataclasses import replace
+from itertools import batched, islice, product
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.group_resources import NODES, PODS
@@ -23,7 +25,7 @@ from kube32_sim.kubelet.state.rejection import Rejection
 
 # At most this many workloads are tried in another position, because each order schedules all new pods.
 _MAX_REORDERED = 8
-# Random orders follow, up to this number, or until they have scheduled this many pods.
+# Random orders follow, up to this number of different ones, or until they have this many pods.
 _MAX_SHUFFLES = 32
 _MAX_SHUFFLED_PODS = 500
 
@@ -36,14 +38,19 @@ class _Pod(NamedTuple):
 
 
 def list_order_dependent_workloads(
-    cluster: ClusterCopy, *, in_turn: Sequence[Workload] = (), displaced: Collection[str] = ()
+    cluster: ClusterCopy,
+    *,
+    in_turn: Sequence[Workload] = (),
+    displaced: Collection[str] = (),
+    is_staggered: bool = False,
 ) -> list[Workload]:
     """Return the workloads that run more or fewer pods if the experiment's pods are scheduled in another order.
 
     With `in_turn`, the only other order is that of these workloads. `displaced` has the UIDs of the pods that have lost
-    their nodes, because kube32 does not replace the pods of a failed node, but binds them again if it can.
+    their nodes, because kube32 does not replace the pods of a failed node, but binds them again if it can. With
+    `is_staggered`, they can arrive seconds apart, as they do from several nodes, so that boards report in between.
     """
-    results = _try_orders(cluster, in_turn, displaced)
+    results = _try_orders(cluster, in_turn, displaced, is_staggered)
     return sorted({workload for result in results for workload in (result - results[0]) + (results[0] - result)})
 
 
@@ -60,7 +67,7 @@ def is_room_tight(cluster: ClusterCopy) -> bool:
 
 
 def _try_orders(
-    cluster: ClusterCopy, in_turn: Sequence[Workload], displaced: Collection[str] = ()
+    cluster: ClusterCopy, in_turn: Sequence[Workload], displaced: Collection[str] = (), is_staggered: bool = False
 ) -> list[Counter[Workload]]:
     """Count the pods without room in the copy's order, and then in others. Return [] if the order cannot matter."""
     store = cluster.store
@@ -91,14 +98,13 @@ def _try_orders(
         others = list(_iter_other_orders(pods, contested, without_room))
     results = []
     # The scheduler starts with the highest priority among the pods that are pending together, as they are in the copy.
-    for order in (sorted(pods, key=lambda pod: -pod.spec.priority), *others):
-        with cache.transaction():
-            if cluster.scores_by_reports:
-                _drop_from_reports(cluster, {key: objects[key] for key in placed})
-            else:
-                for entry in placed.values():
-                    cache.forget(entry)
-            results.append(_count_pods_without_room(cluster, order))
+    report_cases = (False, True) if is_staggered and cluster.scores_by_reports else (False,)
+    orders = (sorted(pods, key=lambda pod: -pod.spec.priority), *others)
+    with cache.transaction():
+        _drop_from_reports(cluster, {key: objects[key] for key in placed})
+        for reports, order in product(report_cases, orders):
+            with cache.transaction():
+                results.append(_count_pods_without_room(cluster, order, reports=reports))
     return results
 
 
@@ -126,7 +132,7 @@ def reaches_beyond_its_node(spec: JsonObject) -> bool:
 
 
 def _drop_from_reports(cluster: ClusterCopy, pods: Mapping[str, JsonObject]) -> None:
-    """Remove pods from the scheduler's cache, and give their boards the scores that they had before reporting them."""
+    """Remove pods from the scheduler's cache, and give their boards the reports that they had before these started."""
     cache = cluster.scheduler.cache
     reported = [pod for key, pod in pods.items() if _is_reported(cluster, key)]
     for key in pods:
@@ -154,8 +160,8 @@ def _iter_other_orders(
     # Small pods that come first can leave gaps that no large one fits.
     yield sorted(pods, key=lambda pod: pod.spec.request.amounts)
     ids = IdGenerator("orders")  # It is seeded, so the same question always gets the same answer.
-    for _ in range(min(_MAX_SHUFFLES, _MAX_SHUFFLED_PODS // len(pods))):
-        yield sorted(pods, key=lambda pod: ids.generate_uid())
+    shuffles = (sorted(pods, key=lambda pod: ids.generate_uid()) for _ in range(_MAX_SHUFFLED_PODS // len(pods)))
+    yield from islice({tuple(pod.workload for pod in order): order for order in shuffles}.values(), _MAX_SHUFFLES)
 
 
 def _schedule(cluster: ClusterCopy, pods: Sequence[_Pod]) -> tuple[list[tuple[_Pod, str]], list[_Pod]]:
@@ -196,21 +202,37 @@ def _schedule(cluster: ClusterCopy, pods: Sequence[_Pod]) -> tuple[list[tuple[_P
     return list(assumed.values()), waiting + lost
 
 
-def _count_pods_without_room(cluster: ClusterCopy, pods: Sequence[_Pod]) -> Counter[Workload]:
-    """Schedule pods in turn, and count those that get no node, or that their board refuses."""
-    scheduled, unplaced = _schedule(cluster, pods)
-    arrivals: dict[str, list[_Pod]] = defaultdict(list)
-    for pod, node in scheduled:
-        arrivals[node].append(pod)
-    keys = {pod.key for pod in pods}
-    for node, arrived in arrivals.items():
-        if ledger := _build_ledger(cluster, node, without=keys):
-            for pod in arrived:
-                if isinstance(grant := ledger.check(pod.obj), Rejection):
-                    unplaced.append(pod)
-                else:
-                    ledger.add(grant)
+def _count_pods_without_room(cluster: ClusterCopy, pods: Sequence[_Pod], *, reports: bool) -> Counter[Workload]:
+    """Schedule pods in turn, and count those that get no node, or that their board refuses.
+
+    With `reports`, a board reports each pod before the next one is scheduled.
+    """
+    get_ledger = functools.cache(functools.partial(_build_ledger, cluster, without={pod.key for pod in pods}))
+    unplaced: list[_Pod] = []
+    for batch in batched(pods, 1 if reports else len(pods), strict=True):
+        scheduled, waiting = _schedule(cluster, batch)
+        unplaced += waiting
+        for pod, node in scheduled:
+            if (ledger := get_ledger(node)) is None:
+                continue
+            if isinstance(grant := ledger.check(pod.obj), Rejection):
+                unplaced.append(pod)
+                continue
+            ledger.add(grant)
+            if reports:
+                _add_to_report(cluster, node, pod, grant.amounts)
     return Counter(pod.workload for pod in unplaced)
+
+
+def _add_to_report(cluster: ClusterCopy, node: str, pod: _Pod, charges: Mapping[str, int]) -> None:
+    """Have a board report the charges of a pod that is assumed on it, unless its firmware reports constant amounts."""
+    cache = cluster.scheduler.cache
+    info = cache.get_node_info(node)
+    if not info.constant_indexes:
+        reported = zip(cache.model.resources, info.node.free, strict=True)
+        free = tuple(amount - charges.get(name, 0) for name, amount in reported)
+        credits = {**info.changed_pods, pod.key: pod.spec.request.amounts}
+        cache.set_node(replace(info, node=replace(info.node, free=free, allocatable=free), changed_pods=credits))
 
 
 def _build_ledger(cluster: ClusterCopy, node: str, *, without: Collection[str] = ()) -> BoardLedger | None:
