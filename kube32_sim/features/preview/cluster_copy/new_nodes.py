@@ -1,7 +1,9 @@
 """Add nodes to the copy that are like existing ones, with everything that such a node brings along."""
 
-from collections.abc import Mapping
+from collections import defaultdict
+from collections.abc import Collection, Mapping, Sequence
 from enum import Enum, auto
+from itertools import islice
 
 from kube32_controllers.common.scheduler import MAX_BACKOFF
 from kube32_controllers.common.util.unbinding import is_daemon_pod
@@ -26,6 +28,7 @@ from kube32_sim.scheduler.kubernetes.algorithm import KubernetesAlgorithm
 
 _STORAGE_CAPACITIES = SCHEDULING_KINDS["CSIStorageCapacity"]
 _MAX_BATCHES = 8  # of pending pods for each new node, because each batch takes a pass of the scheduler
+_MAX_EXTENDED_FITS = 256  # for each size of pod, because the mixes of many sizes are countless
 
 
 class ArrivalOrder(Enum):
@@ -40,6 +43,8 @@ class ArrivalOrder(Enum):
     # Small pods can leave gaps that no large one fits. Large pods can leave too few nodes for small ones that spread.
     SMALL_PENDING_FIRST = auto()
     LARGE_PENDING_FIRST = auto()
+    # A mix of sizes can fill a node so well that nothing is left for its DaemonSet pods.
+    TIGHTEST_PENDING_FIRST = auto()
 
     @property
     def is_by_size(self) -> bool:
@@ -93,6 +98,8 @@ async def _create_nodes(
             cluster.warnings.add(Kind.NEW_NODE_RUNS_PODS, get_name(pod))
         if order.is_by_size:
             await schedule_by_size(cluster, order, last=last)
+        elif order is ArrivalOrder.TIGHTEST_PENDING_FIRST:
+            await _release_in_turn(cluster, [_find_tightest_fit(cluster, name), list(cluster.scheduler.cache.waiting)])
         elif order is ArrivalOrder.PENDING_FIRST and fills_nodes_one_by_one(cluster):
             await cluster.catch_up()
     await cluster.settle()
@@ -105,14 +112,37 @@ async def schedule_by_size(cluster: ClusterCopy, order: ArrivalOrder, *, last: W
     """
     specs = {key: pod.requirements.spec for key, pod in cluster.scheduler.cache.waiting.items()}
     queue = sorted(specs, key=lambda key: specs[key].request.amounts, reverse=order is ArrivalOrder.LARGE_PENDING_FIRST)
-    held = set(queue)
-    cluster.scheduler.hold_back(lambda pod: get_namespaced_name(pod) in held or cluster.has_given_up_preempting(pod))
     pods = filter(None, (cluster.store.get(PODS, key) for key in queue if last))
     late = {pod.key for pod in pods if find_workload(cluster.store, pod.get_object()) == last}
     early = [key for key in queue if key not in late]
     batch_size = len(early) // _MAX_BATCHES + 1
     batches = [set(early[start : start + batch_size]) for start in range(0, len(early), batch_size)]
-    for batch in filter(None, (*batches, late)):
+    await _release_in_turn(cluster, [*batches, late])
+
+
+def _find_tightest_fit(cluster: ClusterCopy, node: str) -> Sequence[str]:
+    """Return the keys of the pending pods whose requests leave the smallest share of some resource on a node."""
+    cache = cluster.scheduler.cache
+    by_size = defaultdict(list)
+    for key, pod in cache.waiting.items():
+        by_size[pod.requirements.spec.request.amounts].append(key)
+    room = cache.table.nodes[node].free
+    fits = {room: list[str]()}  # by the room that they leave
+    for size, keys in by_size.items():
+        for left, chosen in list(islice(fits.items(), _MAX_EXTENDED_FITS)):
+            for count in range(1, len(keys) + 1):
+                rest = tuple(free - count * amount for free, amount in zip(left, size, strict=True))
+                if min(rest) < 0 or rest in fits:
+                    break
+                fits[rest] = chosen + keys[:count]
+    return fits[min(fits, key=lambda rest: min(free / max(total, 1) for free, total in zip(rest, room, strict=True)))]
+
+
+async def _release_in_turn(cluster: ClusterCopy, batches: Sequence[Collection[str]]) -> None:
+    """Hold back the pending pods with these keys, and then give the scheduler a pass for each batch."""
+    held = set[str]().union(*batches)
+    cluster.scheduler.hold_back(lambda pod: get_namespaced_name(pod) in held or cluster.has_given_up_preempting(pod))
+    for batch in filter(None, batches):
         held.difference_update(batch)
         await cluster.clock.advance(MAX_BACKOFF)
     cluster.scheduler.hold_back(cluster.has_given_up_preempting)

@@ -94,6 +94,8 @@ def _iter_arrivals(cluster: ClusterCopy, applied: Sequence[Manifest], explained:
     sizes = {pod.requirements.spec.request.amounts for pod in cluster.scheduler.cache.waiting.values()}
     if len(sizes) + len(new_workloads) > 1:
         yield from (Timing(ArrivalOrder.SMALL_PENDING_FIRST), Timing(ArrivalOrder.LARGE_PENDING_FIRST))
+        if has_daemon_race:
+            yield Timing(ArrivalOrder.TIGHTEST_PENDING_FIRST)
     # No order by size puts a workload behind another of its own size, or behind both smaller and larger ones.
     if explained and {find_workload(cluster.store, pod) for pod in pending} > {explained}:
         yield Timing(ArrivalOrder.LARGE_PENDING_FIRST, last=explained)
