@@ -619,3 +619,52 @@ def test_failure_is_a_race_if_a_larger_pod_can_take_the_room_of_two_small_ones()
     manifests = [build_workload("Deployment", "small", "40Gi", 4, nodeSelector={MODEL: "200Gi"})]
     answer = ask_about(Scenario(KUBERNETES, nodes, existing, manifests), "--survive", "zone")
     assert answer.judge(holds=True) == "race"
+
+
+def build_boards(**counts: int):
+    return [build_node(f"{zone}{number}", "esp32", zone) for zone, count in counts.items() for number in range(count)]
+
+
+def test_failure_is_a_race_if_a_board_can_report_between_two_displaced_pods():
+    """A board that has reported one pod of `small` draws the other too. Then none has room for `large` to start."""
+    sizes = {"task": ("60Ki", 2), "small": ("20Ki", 2), "large": ("120Ki", 1), "b0": ("60Ki", 1), "b1": ("120Ki", 1)}
+    workloads = [build_workload("Deployment", name, *size, WASM_IMAGE) for name, size in sizes.items()]
+    scenario = Scenario({"strict": True}, build_boards(a=5, b=2), [*workloads, *build_boards(c=3)], [])
+    answer = ask_about(scenario, "--survive", "zone")
+    assert answer.judge(holds=True) == "race"
+    assert answer.status["survival"]["worst"]["name"] == "a"
+
+
+def test_failure_is_a_race_if_kestrel_can_give_one_board_two_pods_with_high_limits():
+    """If `urgent` leaves zone b last, both pods of `web` go to the board of `small`, which can start only one."""
+    existing = [
+        with_limit(build_workload("Deployment", "first", "40Ki"), "100Ki"),
+        build_workload("Deployment", "small", "20Ki", priorityClassName="urgent"),
+        with_limit(build_workload("Deployment", "web", "40Ki", 2), "100Ki"),
+        build_workload("Deployment", "urgent", "20Ki", priorityClassName="urgent"),
+    ]
+    answer = ask_about(Scenario({"profile": "kestrel"}, build_boards(a=2, b=3), existing, []), "--survive", "zone")
+    assert answer.judge(holds=True) == "race"
+
+
+def test_purchase_is_a_race_if_a_mix_of_pending_pods_can_leave_a_daemon_no_room():
+    """`large` and both pods of `small` fill a node exactly. No order by size does."""
+    existing = [
+        build_workload("DaemonSet", "agent", "16Gi"),
+        build_workload("Pod", "old", "240Gi"),
+        build_workload("Deployment", "large", "140Gi"),
+        build_workload("Deployment", "medium", "100Gi"),
+        build_workload("Deployment", "small", "60Gi", 2),
+    ]
+    answer = ask_about(Scenario(KUBERNETES, [build_machine("n0", "260Gi", "a")], existing, []), "--nodes-needed")
+    assert answer.judge(holds=True) == "race"
+
+
+def test_node_is_added_for_a_daemon_whose_rejected_pods_are_deleted():
+    manifests = [
+        build_workload("Pod", "large", "9600Mi"),
+        build_workload("Pod", "small", "4800Mi"),
+        build_workload("DaemonSet", "agent", "1280Mi"),
+    ]
+    scenario = Scenario({**KUBERNETES, "scheduler_profile": "kestrel"}, [MACHINE], [], manifests)
+    assert check_nodes_needed(scenario) == "yes"

@@ -97,14 +97,15 @@ def assess(cluster: ClusterCopy, plan: Plan, outcome: Outcome) -> Assessment:
     failing = [key for key, item in placements.items() if not item.would_run]
     lost = [*outcome.unreplaced, *(victim.pod for victim in outcome.victims if victim.phase != "Pending")]
     unplaced = list(dict.fromkeys((*failing, *lost)))
-    without_room = sum(key in lost or _lacks_room(cluster, key) for key in unplaced)
+    without_room = sum(key in lost or _lacks_room(cluster, placements[key]) for key in unplaced)
     failures = replace(prediction, placements=()).list_problems()
     return Assessment(plan, _list_additions(cluster, plan), placements, others, unplaced, without_room, failures)
 
 
-def _lacks_room(cluster: ClusterCopy, key: str) -> bool:
-    pod = cluster.store.get(PODS, key)
-    return key in cluster.scheduler.cache.waiting or (pod is not None and is_refused_by_kubelet(pod.get_object()))
+def _lacks_room(cluster: ClusterCopy, placement: Placement) -> bool:
+    if (pod := cluster.store.get(PODS, placement.pod.key)) is None:
+        return bool(placement.node)  # A DaemonSet deletes the pods that a kubelet has rejected.
+    return pod.key in cluster.scheduler.cache.waiting or is_refused_by_kubelet(pod.get_object())
 
 
 def _list_additions(cluster: ClusterCopy, plan: Plan) -> list[NodeAddition]:
