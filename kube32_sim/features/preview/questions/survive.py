@@ -8,9 +8,13 @@ from collections import Counter, defaultdict
 from collections.abc import AsyncIterator, Callable, Collection, Hashable, Iterable, Sequence
 from dataclasses import dataclass
 
-from kube32_sim.apimachinery.group_resources import BUDGETS, PODS
+from kube32_controllers.upstream.node_lifecycle import TAINT_INTERVAL
+from kube32_controllers.upstream.node_zones import ZoneRateLimiter
+
+from kube32_sim.apimachinery.group_resources import BUDGETS, NODES, PODS
 from kube32_sim.apimachinery.meta import get_controller_of, get_labels, get_name, get_namespaced_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.apis.core.pod.state import is_active, is_ready
 from kube32_sim.apis.core.taints import compute_tolerated_seconds
 from kube32_sim.features.preview.accounting.control_plane_hosts import ControlPlaneHosts
@@ -171,11 +175,24 @@ async def _fail_nodes(
     async with cluster.trial(frozenset(nodes), keep_warnings=True):
         _note_attached_volumes(cluster, pods)
         await _wait_for_recovery(cluster, nodes, pods)
-        stranded = await check.find_stranded_pods(pods, nodes)
+        unevicted = _list_unevicted_pods(cluster, pods) if cluster.is_upstream and len(nodes) > 1 else []
+        cluster.warnings.add(Kind.EVICTIONS_STOPPED, unevicted)
+        stranded = list(dict.fromkeys((*await check.find_stranded_pods(pods, nodes), *unevicted)))
     if cluster.is_upstream:
         bare = (get_namespaced_name(pod) for pod in pods if get_controller_of(pod) is None)
         cluster.warnings.add(Kind.POD_NOT_RECREATED, (key for key in bare if key in stranded))
     return stranded
+
+
+def _list_unevicted_pods(cluster: ClusterCopy, pods: Iterable[JsonObject]) -> list[str]:
+    """Return the keys of the pods in whose zone so many nodes have failed that Kubernetes stops its evictions.
+
+    It still empties the first nodes that it misses, also in the copy. But in a cluster, those can be any.
+    """
+    zones = ZoneRateLimiter(TAINT_INTERVAL)
+    for stored in cluster.store.list(NODES):
+        zones.observe(stored.name, stored.get_object(), ready=is_node_ready(stored.get_object()))
+    return [get_namespaced_name(pod) for pod in pods if not zones.would_taint(pod["spec"]["nodeName"])]
 
 
 def _group_static_pods(state: ClusterState) -> list[list[JsonObject]]:

@@ -51,10 +51,12 @@ def test_workers_only_spares_the_control_plane_but_not_the_workers_of_its_zone(p
     assert [loss["nodes"] for loss in status_of(result)["survival"]["losses"]] == [["a1"], ["b1"]]
 
 
-def test_workers_only_says_when_kubernetes_would_not_evict_the_pods_of_a_zone(run_cli):
+@pytest.mark.parametrize("busy", [1, 3])
+def test_workers_only_says_when_kubernetes_would_not_evict_the_pods_of_a_zone(run_cli, busy):
+    """The pods run on the first `busy` nodes. Kubernetes empties a0 only if it misses that one before the others."""
     main = with_metadata(build_node("main", "linux"), labels={ZONE: "a", CONTROL_PLANE: ""})
-    nodes = [main, *(build_node(f"a{number}", "linux", "a") for number in range(3)), build_node("b1", "linux", "b")]
-    with Scenario({"profile": "kubernetes"}, nodes, [web(5, "1Gi")], []).start() as cluster:
+    nodes = [*(build_node(f"a{number}", "linux", "a") for number in range(3)), main, build_node("b1", "linux", "b")]
+    with Scenario({"profile": "kubernetes"}, nodes[:busy], [web(5, "1Gi"), *nodes[busy:]], []).start() as cluster:
         result = run_cli("preview", "--server", cluster.url, "--survive", "zone", "--workers-only")
     assert result.exit_code == 1
     assert "Kubernetes slows or stops its evictions" in result.stderr
