@@ -120,14 +120,15 @@ async def schedule_by_size(cluster: ClusterCopy, order: ArrivalOrder, *, last: W
     await _release_in_turn(cluster, [*batches, late])
 
 
-def _find_tightest_fit(cluster: ClusterCopy, node: str) -> Sequence[str]:
-    """Return the keys of the pending pods whose requests leave the smallest share of some resource on a node."""
+def _find_tightest_fit(cluster: ClusterCopy, name: str) -> Sequence[str]:
+    """Return the keys of the pending pods that leave the least of what the DaemonSets request on a node."""
     cache = cluster.scheduler.cache
+    node = cache.table.nodes[name]
     by_size = defaultdict(list)
     for key, pod in cache.waiting.items():
-        by_size[pod.requirements.spec.request.amounts].append(key)
-    room = cache.table.nodes[node].free
-    fits = {room: list[str]()}  # by the room that they leave
+        if not cluster.scheduler.algorithm.run_filters(pod.requirements.spec, [node]):
+            by_size[pod.requirements.spec.request.amounts].append(key)
+    fits = {node.free: list[str]()}  # by the room that they leave
     for size, keys in by_size.items():
         for left, chosen in list(islice(fits.items(), _MAX_EXTENDED_FITS)):
             for count in range(1, len(keys) + 1):
@@ -135,7 +136,10 @@ def _find_tightest_fit(cluster: ClusterCopy, node: str) -> Sequence[str]:
                 if min(rest) < 0 or rest in fits:
                     break
                 fits[rest] = chosen + keys[:count]
-    return fits[min(fits, key=lambda rest: min(free / max(total, 1) for free, total in zip(rest, room, strict=True)))]
+    templates = (stored.get_object()["spec"]["template"] for stored in cluster.store.list(DAEMONSETS))
+    requests = (cache.model.read_pod(template, None).spec.request.amounts for template in templates)
+    needed = [(index, total) for index, total in enumerate(map(sum, zip(*requests, strict=True))) if total]
+    return fits[min(fits, key=lambda rest: min((rest[index] / total for index, total in needed), default=0))]
 
 
 async def _release_in_turn(cluster: ClusterCopy, batches: Sequence[Collection[str]]) -> None:

@@ -647,17 +647,32 @@ def test_failure_is_a_race_if_kestrel_can_give_one_board_two_pods_with_high_limi
     assert answer.judge(holds=True) == "race"
 
 
-def test_purchase_is_a_race_if_a_mix_of_pending_pods_can_leave_a_daemon_no_room():
+def with_cpu(workload, cpu):
+    get_pod_spec(workload)["containers"][0]["resources"]["requests"]["cpu"] = cpu
+    return workload
+
+
+@pytest.mark.parametrize(
+    "others",
+    [
+        [],
+        [with_cpu(build_workload("Pod", "busy", "1Gi"), "4")],
+        [build_workload("Deployment", "elsewhere", "130Gi", 2, nodeSelector={"pool": "other"})],
+    ],
+    ids=["alone", "beside a pod that takes every CPU", "beside pods for other nodes"],
+)
+def test_no_purchase_helps_a_daemon_that_a_mix_of_pending_pods_can_leave_no_room(others):
     """`large` and both pods of `small` fill a node exactly. No order by size does."""
     existing = [
         build_workload("DaemonSet", "agent", "16Gi"),
-        build_workload("Pod", "old", "240Gi"),
+        with_cpu(build_workload("Pod", "old", "240Gi"), "1"),
+        *others,
         build_workload("Deployment", "large", "140Gi"),
         build_workload("Deployment", "medium", "100Gi"),
         build_workload("Deployment", "small", "60Gi", 2),
     ]
     answer = ask_about(Scenario(KUBERNETES, [build_machine("n0", "260Gi", "a")], existing, []), "--nodes-needed")
-    assert answer.judge(holds=True) == "race"
+    assert "default/agent-0" in answer.status["nodesNeeded"]["unplaced"]
 
 
 def test_node_is_added_for_a_daemon_whose_rejected_pods_are_deleted():
