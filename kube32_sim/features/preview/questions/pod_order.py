@@ -6,7 +6,7 @@ Other orders are tried with the scheduler alone, which is much quicker than a tr
 
 import functools
 from collections import Counter
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import batched, islice, product
 from typing import NamedTuple
@@ -50,7 +50,7 @@ def list_order_dependent_workloads(
     their nodes, because kube32 does not replace the pods of a failed node, but binds them again if it can. With
     `is_staggered`, they can arrive seconds apart, as they do from several nodes, so that boards report in between.
     """
-    results = _try_orders(cluster, in_turn, displaced, is_staggered)
+    results = _try_orders(cluster, in_turn, displaced, is_staggered and cluster.scores_by_reports)
     return sorted({workload for result in results for workload in (result - results[0]) + (results[0] - result)})
 
 
@@ -67,7 +67,7 @@ def is_room_tight(cluster: ClusterCopy) -> bool:
 
 
 def _try_orders(
-    cluster: ClusterCopy, in_turn: Sequence[Workload], displaced: Collection[str] = (), is_staggered: bool = False
+    cluster: ClusterCopy, in_turn: Sequence[Workload], displaced: Collection[str] = (), may_report: bool = False
 ) -> list[Counter[Workload]]:
     """Count the pods without room in the copy's order, and then in others. Return [] if the order cannot matter."""
     store = cluster.store
@@ -89,27 +89,27 @@ def _try_orders(
         if key in placed or key in cache.waiting
     ]
     without_room = {pod.workload for pod in pods if pod.key not in placed}
-    if not without_room and _fit_in_any_order(cluster, pods):
-        return []
-    if in_turn:
-        positions = {workload: index for index, workload in enumerate(in_turn)}
-        others = [sorted(pods, key=lambda pod: positions.get(pod.workload, len(positions)))]
-    else:
-        others = list(_iter_other_orders(pods, contested, without_room))
+    get_ledger = functools.cache(functools.partial(_build_ledger, cluster, without={pod.key for pod in pods}))
     results = []
-    # The scheduler starts with the highest priority among the pods that are pending together, as they are in the copy.
-    report_cases = (False, True) if is_staggered and cluster.scores_by_reports else (False,)
-    orders = (sorted(pods, key=lambda pod: -pod.spec.priority), *others)
     with cache.transaction():
         _drop_from_reports(cluster, {key: objects[key] for key in placed})
-        for reports, order in product(report_cases, orders):
+        if not without_room and _fit_in_any_order(cluster, pods):
+            return []
+        if in_turn:
+            positions = {workload: index for index, workload in enumerate(in_turn)}
+            others = [sorted(pods, key=lambda pod: positions.get(pod.workload, len(positions)))]
+        else:
+            others = list(_iter_other_orders(pods, contested, without_room))
+        # The scheduler starts with the highest priority among the pods that are pending together, as in the copy.
+        orders = (sorted(pods, key=lambda pod: -pod.spec.priority), *others)
+        for reports, order in product((False, True) if may_report else (False,), orders):
             with cache.transaction():
-                results.append(_count_pods_without_room(cluster, order, reports=reports))
+                results.append(_count_pods_without_room(cluster, order, get_ledger, reports=reports))
     return results
 
 
 def _fit_in_any_order(cluster: ClusterCopy, pods: Sequence[_Pod]) -> bool:
-    """Return whether each of the placed pods had more nodes to choose from than the others can take from it.
+    """Return whether each of the pods has more nodes to choose from than the others can take from it.
 
     That is proof only if a pod affects no node but its own, and if no board can refuse what the scheduler gives it.
     """
@@ -117,12 +117,9 @@ def _fit_in_any_order(cluster: ClusterCopy, pods: Sequence[_Pod]) -> bool:
     nodes = cache.table.nodes
     if any(map(cache.is_board, nodes)) or any(reaches_beyond_its_node(pod.obj["spec"]) for pod in pods):
         return False
-    with cache.transaction():
-        for entry in filter(None, (cache.get_assigned_pod(pod.key) for pod in pods)):
-            cache.forget(entry)
-        specs = {pod.workload: pod.spec for pod in pods}.values()
-        rejections = (cluster.scheduler.algorithm.run_filters(spec, nodes.values()) for spec in specs)
-        return all(len(nodes) - len(rejected) >= len(pods) for rejected in rejections)
+    specs = {pod.workload: pod.spec for pod in pods}.values()
+    rejections = (cluster.scheduler.algorithm.run_filters(spec, nodes.values()) for spec in specs)
+    return all(len(nodes) - len(rejected) >= len(pods) for rejected in rejections)
 
 
 def reaches_beyond_its_node(spec: JsonObject) -> bool:
@@ -202,12 +199,13 @@ def _schedule(cluster: ClusterCopy, pods: Sequence[_Pod]) -> tuple[list[tuple[_P
     return list(assumed.values()), waiting + lost
 
 
-def _count_pods_without_room(cluster: ClusterCopy, pods: Sequence[_Pod], *, reports: bool) -> Counter[Workload]:
+def _count_pods_without_room(
+    cluster: ClusterCopy, pods: Sequence[_Pod], get_ledger: Callable[[str], BoardLedger | None], *, reports: bool
+) -> Counter[Workload]:
     """Schedule pods in turn, and count those that get no node, or that their board refuses.
 
     With `reports`, a board reports each pod before the next one is scheduled.
     """
-    get_ledger = functools.cache(functools.partial(_build_ledger, cluster, without={pod.key for pod in pods}))
     unplaced: list[_Pod] = []
     for batch in batched(pods, 1 if reports else len(pods), strict=True):
         scheduled, waiting = _schedule(cluster, batch)
@@ -219,6 +217,7 @@ def _count_pods_without_room(cluster: ClusterCopy, pods: Sequence[_Pod], *, repo
                 unplaced.append(pod)
                 continue
             ledger.add(grant)
+            cluster.scheduler.cache.on_rollback(ledger.remove, grant)
             if reports:
                 _add_to_report(cluster, node, pod, grant.amounts)
     return Counter(pod.workload for pod in unplaced)

@@ -83,7 +83,7 @@ class SuggestionTrials:
         self._manifests = manifests
         self._workload = find_workload(explained.store, pod)
         # Without the workload's object, as in an export of pods, only its pods tell how many it wants.
-        self._known_replicas = max(1, sum(map(is_active, self._list_replicas(explained))))
+        self._known_replicas = max(1, sum(map(is_active, list_replicas(explained, self._workload))))
         self.missing = self._count_missing_pods(explained)
         self._failing = Counter(item.pod.workload for item in prediction.placements if not item.would_run)
         self._problems = _list_other_problems(prediction).union(prediction.implied_failures)
@@ -160,10 +160,7 @@ class SuggestionTrials:
         """Return the number of running pods of each other workload to which the unchanged manifests gave a node."""
         placed = classify_pods(cluster).list_pods(Fate.PLACED) if self._manifests else []
         workloads = {find_workload(cluster.store, pod) for pod in placed} - {self._workload}
-        return Counter({workload: sum(map(_runs, list_replicas(cluster, workload))) for workload in workloads})
-
-    def _count_running_pods(self, workload: Workload) -> int:
-        return sum(map(_runs, list_replicas(self.cluster, workload)))
+        return Counter({workload: _count_running_pods(cluster, workload) for workload in workloads})
 
     def _takes_room_of_others(self, changes: Sequence[ProposedChange], baseline: Counter[Workload]) -> bool:
         """Return whether a workload now runs fewer pods than with the manifests alone, and is not named for that."""
@@ -172,7 +169,7 @@ class SuggestionTrials:
         victims = (log.deleted[uid] for uid in log.preemptors if uid in log.deleted)
         deleted = (change.deleted_pod for change in changes if change.deleted_pod)
         named = {find_workload(cluster.store, pod) for pod in (*victims, *deleted)}
-        return any(self._count_running_pods(workload) < baseline[workload] for workload in baseline.keys() - named)
+        return any(_count_running_pods(cluster, workload) < baseline[workload] for workload in baseline.keys() - named)
 
     def _check_changes(self, changes: Sequence[ProposedChange]) -> None:
         """Raise _HarmfulChangeError if the steps before the manifests have done harm."""
@@ -249,8 +246,8 @@ class SuggestionTrials:
         cluster = self.cluster
         log = cluster.experiment.log
         freed = {pod["spec"].get("nodeName") for pod in log.deleted.values() if _runs(pod)}
-        started = (pod for pod in self._list_replicas(cluster) if pod["metadata"]["uid"] in log.created and _runs(pod))
-        boards = freed.intersection(pod["spec"]["nodeName"] for pod in started)
+        created = (pod for pod in list_replicas(cluster, self._workload) if pod["metadata"]["uid"] in log.created)
+        boards = freed.intersection(pod["spec"]["nodeName"] for pod in filter(_runs, created))
         waiting = (pod.get_object() for pod in list_waiting_pods(cluster)) if boards else ()
         return any(
             pod["spec"]["nodeName"] in boards and find_workload(cluster.store, pod) != self._workload for pod in waiting
@@ -259,20 +256,17 @@ class SuggestionTrials:
     def _exists(self, pod: JsonObject) -> bool:
         return self.cluster.store.get(PODS, get_namespaced_name(pod)) is not None
 
-    def _list_replicas(self, cluster: ClusterCopy) -> list[JsonObject]:
-        return list_replicas(cluster, self._workload)
-
     def _count_missing_pods(self, cluster: ClusterCopy) -> int:
         owner = get_owner(cluster, self._workload)
         desired = count_desired_pods(self._workload.kind, owner.get_object()) if owner else self._known_replicas
-        replicas = self._list_replicas(cluster)
+        replicas = list_replicas(cluster, self._workload)
         # During a rollout, old pods can make up the desired number while the new ones wait.
         waiting = sum(is_active(pod) and not _runs(pod) for pod in replicas)
         return max(desired - sum(map(_runs, replicas)), waiting)
 
     def _find_node(self, changes: Sequence[ProposedChange]) -> str | None:
         """Return the node that runs the pod. Of interchangeable replicas, prefer one on a node that was changed."""
-        running = list(filter(_runs, self._list_replicas(self.cluster)))
+        running = list(filter(_runs, list_replicas(self.cluster, self._workload)))
         same = [pod for pod in running if get_namespaced_name(pod) == get_namespaced_name(self._pod)]
         targets = {change.target for change in changes}
         on_target = [pod for pod in running if f"node/{pod['spec']['nodeName']}" in targets]
@@ -282,6 +276,10 @@ class SuggestionTrials:
 
 def _runs(pod: JsonObject) -> bool:
     return bool(pod["spec"].get("nodeName")) and not describe_startup_problem(pod)
+
+
+def _count_running_pods(cluster: ClusterCopy, workload: Workload) -> int:
+    return sum(map(_runs, list_replicas(cluster, workload)))
 
 
 def _count_endless_preemptors(cluster: ClusterCopy) -> int:
