@@ -50,8 +50,8 @@ def is_idle_pool_worker(code: Code) -> bool:
     """Return whether this is a thread of a `ThreadPoolExecutor` that has no job, as after a call of `to_thread`."""
     top = sys._current_frames().get(code.ident or 0) if isinstance(code, threading.Thread) else None
     frames = [frame for frame, _ in walk_stack(top)] if top else []
-    # A pool has no public way to tell. A job runs below the `run` of its work item and that of its context. The former
-    # alone is delivering the result, which can wake the caller before the thread is back in its loop.
+    # A pool has no public way to tell. During a job, the stack has two of its `run` methods. With only one, the thread
+    # is delivering the result, which can wake the job's caller before the thread is back in its loop.
     pool_calls = [each.f_code.co_name for each in frames if each.f_globals.get("__name__") == _POOL_MODULE]
     return pool_calls in (["_worker"], ["run", "_worker"])
 
