@@ -2,22 +2,17 @@
 
 from collections import Counter
 from collections.abc import Iterable, Iterator
-from contextlib import suppress
-from copy import deepcopy
 from itertools import chain, islice, repeat
 from typing import NamedTuple
 
-from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.group_resources import CRON_JOBS, JOBS, PODS, STATEFUL_SETS
+from kube32_sim.apimachinery.group_resources import CRON_JOBS, JOBS, STATEFUL_SETS
 from kube32_sim.apimachinery.meta import get_namespaced_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apiserver.admission.request import CREATE
-from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.features.preview.accounting.omissions import NEEDS_ROOM, Omission, list_unbound_volumes
 from kube32_sim.features.preview.cluster_copy.change_log import list_workload_pods
+from kube32_sim.features.preview.cluster_copy.pod_templates import build_template_pod
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.cluster_copy.stand_ins import build_twin
-from kube32_sim.features.preview.source.decoding import POD
 from kube32_sim.scheduler.interface import SchedulingAlgorithm
 from kube32_sim.storage.objects import StoredObject
 
@@ -88,23 +83,6 @@ def make_schedulable(cluster: ClusterCopy, pod: JsonObject) -> JsonObject:
     return {**pod, "spec": spec}
 
 
-def _build_pod(cluster: ClusterCopy, key: str, template: JsonObject) -> JsonObject:
-    namespace, _, name = key.partition("/")
-    metadata = {**(template.get("metadata") or {}), "namespace": namespace, "name": name}
-    pod = deepcopy({"metadata": metadata, "spec": template["spec"]})
-    # Apply the defaults of a Pod, which a template does not get. They set a container's missing requests to its limits,
-    # and the scheduler needs those requests.
-    POD.strategy.set_defaults(pod)
-    # The built-in admission plugins add default requests, overhead, a priority and a node selector. If one rejects the
-    # pod, the cause may be an object that was not exported, so still check the pod's room.
-    registry = cluster.registry
-    request = WriteRequest(registry.table.get_by_group_resource(PODS), namespace, name, dry_run=True)
-    plugins = registry.planner.get_plan(request.resource_type, CREATE).plugins
-    with suppress(ApiError):
-        plugins.mutate(pod, None, registry.build_write_context(request))
-    return make_schedulable(cluster, pod)
-
-
 def _iter_stopping_pods(cluster: ClusterCopy) -> Iterator[FuturePod]:
     """Yield the pods that have stopped in the copy but may keep running for long, each restricted to its own node."""
     for pod in cluster.loaded.stopping_pods:
@@ -125,8 +103,8 @@ def _iter_waiting_replicas(cluster: ClusterCopy) -> Iterator[FuturePod]:
         pods = list_workload_pods(store, stored)
         if any(pod.key in cluster.loaded.unusual_pods and pod.uid in cluster.loaded.frozen_pods for pod in pods):
             spec = stored.get_object()["spec"]
-            for _ in range(spec.get("replicas", 1) - len(pods)):
-                yield FuturePod(Omission.WAITING_REPLICA, stored.key, _build_pod(cluster, stored.key, spec["template"]))
+            pod = make_schedulable(cluster, build_template_pod(cluster, stored.key, spec["template"]))
+            yield from repeat(FuturePod(Omission.WAITING_REPLICA, stored.key, pod), spec.get("replicas", 1) - len(pods))
 
 
 def _iter_job_pods(cluster: ClusterCopy) -> Iterator[FuturePod]:
@@ -140,5 +118,5 @@ def _iter_job_pods(cluster: ClusterCopy) -> Iterator[FuturePod]:
         job_spec = get_nested(spec, "jobTemplate.spec") if is_cron_job else spec
         if get_nested(job_spec, "template.spec.containers"):
             omission = Omission.CRON_JOB if is_cron_job else Omission.SUSPENDED_JOB
-            pod = _build_pod(cluster, stored.key, job_spec["template"])
+            pod = make_schedulable(cluster, build_template_pod(cluster, stored.key, job_spec["template"]))
             yield from repeat(FuturePod(omission, stored.key, pod), job_spec.get("parallelism", 1))

@@ -19,6 +19,7 @@ from kube32_sim.apimachinery.meta import get_labels, get_name, get_namespaced_na
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.preview.cluster_copy.change_log import find_workload
 from kube32_sim.features.preview.cluster_copy.node_templates import NodeTemplate, rename_labels
+from kube32_sim.features.preview.cluster_copy.pod_templates import build_template_pod
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.cluster_copy.stand_ins import build_twin
 from kube32_sim.features.preview.results import Workload
@@ -136,8 +137,11 @@ def _find_tightest_fit(cluster: ClusterCopy, name: str) -> Sequence[str]:
                 if min(rest) < 0 or rest in fits:
                     break
                 fits[rest] = chosen + keys[:count]
-    templates = (stored.get_object()["spec"]["template"] for stored in cluster.store.list(DAEMONSETS))
-    requests = (cache.model.read_pod(template, None).spec.request.amounts for template in templates)
+    daemons = (
+        build_template_pod(cluster, stored.key, stored.get_object()["spec"]["template"])
+        for stored in cluster.store.list(DAEMONSETS)
+    )
+    requests = (cache.model.read_pod(daemon, None).spec.request.amounts for daemon in daemons)
     needed = [(index, total) for index, total in enumerate(map(sum, zip(*requests, strict=True))) if total]
     return fits[min(fits, key=lambda rest: min((rest[index] / total for index, total in needed), default=0))]
 

@@ -675,6 +675,22 @@ def test_no_purchase_helps_a_daemon_that_a_mix_of_pending_pods_can_leave_no_room
     assert "default/agent-0" in answer.status["nodesNeeded"]["unplaced"]
 
 
+def test_no_purchase_helps_a_daemon_whose_default_request_a_mix_of_pending_pods_can_take():
+    limits = [{"type": "Container", "defaultRequest": {"memory": "16Gi"}}]
+    agent = build_workload("DaemonSet", "agent", "16Gi")
+    del get_pod_spec(agent)["containers"][0]["resources"]
+    existing = [
+        {"apiVersion": "v1", "kind": "LimitRange", "metadata": {"name": "defaults"}, "spec": {"limits": limits}},
+        agent,
+        build_workload("Pod", "old", "240Gi"),
+        build_workload("Deployment", "large", "140Gi"),
+        build_workload("Deployment", "medium", "100Gi"),
+        build_workload("Deployment", "small", "60Gi", 2),
+    ]
+    answer = ask_about(Scenario(KUBERNETES, [build_machine("n0", "260Gi", "a")], existing, []), "--nodes-needed")
+    assert answer.status["nodesNeeded"]["unplaced"] == ["default/agent-0"]
+
+
 def test_node_is_added_for_a_daemon_whose_rejected_pods_are_deleted():
     manifests = [
         build_workload("Pod", "large", "9600Mi"),
