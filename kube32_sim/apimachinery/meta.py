@@ -1,6 +1,6 @@
 """Accessors for object metadata, storage keys and selectable fields."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from typing import Any
 
 from kube32_sim.apimachinery.resources import ResourceType
@@ -12,6 +12,8 @@ FOREGROUND = "foregroundDeletion"
 ORPHAN = "orphan"
 # The finalizer that keeps a namespace until it is empty.
 KUBERNETES_FINALIZER = "kubernetes"
+# The fields that a deletion adds to an object's metadata.
+DELETION_FIELDS = ("deletionTimestamp", "deletionGracePeriodSeconds")
 
 
 def get_storage_key(resource_type: ResourceType, namespace: str, name: str) -> str:
@@ -30,6 +32,11 @@ def parse_revision(resource_version: str) -> int | None:
 def get_revision(obj: JsonObject) -> int:
     """Return an object's resourceVersion as an integer, or 0 if it is missing or not numeric."""
     return parse_revision(str(obj["metadata"].get("resourceVersion") or "")) or 0
+
+
+def omit_fields(obj: JsonObject, names: Collection[str]) -> JsonObject:
+    """Return a shallow copy of an object without these fields."""
+    return {name: value for name, value in obj.items() if name not in names}
 
 
 def get_nested(obj: Any, path: str) -> Any:

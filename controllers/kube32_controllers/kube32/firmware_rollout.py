@@ -9,7 +9,7 @@ from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_na
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import kube32
 from kube32_sim.apis.core.node_state import CONTROL_PLANE_LABEL
-from kube32_sim.apis.kube32.strategy import is_rollout_active
+from kube32_sim.apis.kube32.strategy import get_rollout_digest, is_rollout_active
 from kube32_sim.client import BLOBS, FIRMWARE_ROLLOUTS, NODES, Resource
 from kube32_sim.client.runtime.controller import (
     Action,
@@ -77,10 +77,10 @@ class FirmwareRolloutController(Controller):
         # A rollout that has started takes precedence over new ones.
         active = sorted(filter(is_rollout_active, rollouts), key=lambda rollout: "phase" not in rollout["status"])
         nodes = sorted(lister.select(NODES, ""), key=lambda node: CONTROL_PLANE_LABEL in node.labels)  # workers first
-        digests = {rollout["metadata"]["uid"]: _get_digest(rollout) for rollout in rollouts}
+        digests = {rollout["metadata"]["uid"]: get_rollout_digest(rollout) for rollout in rollouts}
         # Release the nodes of rollouts that were deleted or superseded.
         abandoned = {digest for uid, digest in self._digests.items() if active or uid not in digests}
-        abandoned -= set(map(_get_digest, active[:1]))
+        abandoned -= set(map(get_rollout_digest, active[:1]))
         stale = [node.name for node in nodes if node.summarize(_summarize_node).pending in abandoned]
         if stale:  # Keep the old digests until these patches have succeeded.
             releases = tuple(_build_firmware_target_patch(name, None) for name in stale)
@@ -96,7 +96,7 @@ class FirmwareRolloutController(Controller):
             )
         if "phase" not in rollout["status"]:
             actions.append(
-                _build_event(rollout, "Started", f"Updating {len(nodes)} node(s) to {_get_digest(rollout)[:12]}")
+                _build_event(rollout, "Started", f"Updating {len(nodes)} node(s) to {get_rollout_digest(rollout)[:12]}")
             )
         result = self._advance(rollout, nodes, lister, now)
         return replace(result, actions=(*actions, *result.actions))
@@ -104,7 +104,7 @@ class FirmwareRolloutController(Controller):
     def _advance(
         self, rollout: JsonObject, nodes: Sequence[StoredObject], lister: Lister, now: float
     ) -> ReconcileResult:
-        digest = _get_digest(rollout)
+        digest = get_rollout_digest(rollout)
         current = rollout["status"].get("node")
         image = (lister.get(BLOBS, "", kube32.FIRMWARE_BLOB) or {}).get("status", {})
         staged = image.get("phase") == "Staged" and image.get("sha256") == digest
@@ -147,10 +147,6 @@ class FirmwareRolloutController(Controller):
         status |= {"node": "" if failed else name, "message": f"updating node {name}{_describe_update(node)}"}
         progress = build_status_patch(FIRMWARE_ROLLOUTS, rollout, phase="Progressing", **status)
         return ReconcileResult((progress, *actions), deadline)
-
-
-def _get_digest(rollout: JsonObject) -> str:
-    return str(rollout["spec"].get("sha256", "")).lower()
 
 
 def _summarize_node(node: JsonObject) -> _NodeFirmware:

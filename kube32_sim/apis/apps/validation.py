@@ -1,9 +1,10 @@
 """Validate the spec and status of the workload kinds."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import dataclass
 
 from kube32_sim.apimachinery.errors import FieldError, forbidden_field, invalid_value, not_supported, required
+from kube32_sim.apimachinery.meta import omit_fields
 from kube32_sim.apimachinery.selectors import compile_label_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
@@ -264,15 +265,11 @@ _STATEFUL_SET_MUTABLE = (
 
 def validate_stateful_set_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
     """Reject changes to the immutable fields of a StatefulSet spec."""
-    if _omit_fields(new, _STATEFUL_SET_MUTABLE) == _omit_fields(old, _STATEFUL_SET_MUTABLE):
+    if omit_fields(new, _STATEFUL_SET_MUTABLE) == omit_fields(old, _STATEFUL_SET_MUTABLE):
         return []
     head = ", ".join(f"'{field}'" for field in _STATEFUL_SET_MUTABLE[:-1])
     reason = f"updates to statefulset spec for fields other than {head} and '{_STATEFUL_SET_MUTABLE[-1]}' are forbidden"
     return [forbidden_field("spec", reason)]
-
-
-def _omit_fields(spec: JsonObject, fields: Sequence[str]) -> JsonObject:
-    return {key: value for key, value in spec.items() if key not in fields}
 
 
 @dataclass(frozen=True, slots=True)

@@ -174,6 +174,10 @@ class FirmwareRolloutStrategy(SpecStrategy):
         return errors + validate_non_negative(spec, "spec", "nodeTimeoutSeconds")
 
 
+def get_rollout_digest(rollout: JsonObject) -> str:
+    return str(rollout["spec"].get("sha256", "")).lower()
+
+
 def is_rollout_active(rollout: JsonObject) -> bool:
     return rollout.get("status", {}).get("phase") not in ("Complete", "Failed")
 

@@ -6,14 +6,12 @@ stored exactly once at every moment. Any other deletion erases the record, so a 
 """
 
 from kube32_sim.apimachinery.group_resources import NODES
-from kube32_sim.apimachinery.meta import get_controller_of
+from kube32_sim.apimachinery.meta import DELETION_FIELDS, get_controller_of, omit_fields
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import has_simulated_kubelet
 from kube32_sim.apis.core.pod.state import build_new_status, is_terminating
 from kube32_sim.apiserver.registry.write import Write
 from kube32_sim.storage.interface import Store
-
-_DELETION_FIELDS = ("deletionTimestamp", "deletionGracePeriodSeconds")
 
 
 def is_step_of_preemption(write: Write, pod: JsonObject, store: Store) -> bool:
@@ -37,6 +35,6 @@ def is_step_of_preemption(write: Write, pod: JsonObject, store: Store) -> bool:
 
 def build_requeued_pod(victim: JsonObject) -> JsonObject:
     """Return a pending pod with the metadata and spec of a victim that has stopped."""
-    metadata = {name: value for name, value in victim["metadata"].items() if name not in _DELETION_FIELDS}
+    metadata = omit_fields(victim["metadata"], DELETION_FIELDS)
     spec = {name: value for name, value in victim["spec"].items() if name != "nodeName"}
     return {"metadata": metadata, "spec": spec, "status": build_new_status(victim)}

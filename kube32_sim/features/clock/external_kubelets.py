@@ -6,7 +6,6 @@ first waits for evidence: the kubelet's next heartbeat, or the end of that real 
 """
 
 import asyncio
-import logging
 from collections.abc import Callable, Iterator
 from math import ceil, inf
 
@@ -30,6 +29,7 @@ from kube32_sim.apimachinery.output.terminal import format_names
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration
+from kube32_sim.apimachinery.util.progress import progress_log
 from kube32_sim.apimachinery.warning_log import WarningLog, build_warning_key
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, get_simulated_node_type, is_node_ready
 from kube32_sim.apis.sim.annotations import FAULT, RUNS_AS, get_fault_period, get_node_fault, get_reconnect_time
@@ -50,8 +50,6 @@ _FAILURE_HINTS = {
         "if the script is still running, it has to renew its Lease between advances that are shorter than that"
     ),
 }
-
-progress_log = logging.getLogger("kube32_sim.progress")  # The pytest plugin shows these records despite its capture.
 
 
 def _is_status_report(write: Write) -> bool:

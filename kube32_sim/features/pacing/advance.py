@@ -12,7 +12,8 @@ from kube32_sim.apimachinery.group_resources import NODES
 from kube32_sim.apimachinery.output.terminal import format_names
 from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apimachinery.util.metrics import stopwatch
-from kube32_sim.features.clock.external_kubelets import QUIET_WAIT, progress_log
+from kube32_sim.apimachinery.util.progress import progress_log
+from kube32_sim.features.clock.external_kubelets import QUIET_WAIT
 from kube32_sim.features.pacing.client_activity import get_user_agent
 from kube32_sim.features.pacing.concurrent_code import describe_code
 from kube32_sim.features.pacing.programs import MAX_IDLE_SAMPLE, MIN_QUIET, OtherPrograms

@@ -6,6 +6,7 @@ from kube32_sim.apimachinery.output.terminal import pluralize
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import kube32
 from kube32_sim.apis.core.node_state import is_node_ready
+from kube32_sim.apis.kube32.strategy import get_rollout_digest
 from kube32_sim.apis.sim.annotations import FAULT, get_node_fault
 
 KIND = "FirmwareRollout"
@@ -22,10 +23,6 @@ def summarize(rollout: JsonObject) -> str:
         return "not started"
     total = pluralize(status.get("totalNodes", 0), "node")
     return f"{status['phase']}, {status.get('updatedNodes', 0)} of {total} updated"
-
-
-def get_digest(rollout: JsonObject) -> str:
-    return str(rollout["spec"].get("sha256", "")).lower()
 
 
 def describe_missing_step(node: JsonObject, digest: str) -> str | None:
@@ -48,11 +45,11 @@ def describe_missing_step(node: JsonObject, digest: str) -> str | None:
 def describe_wait(rollout: JsonObject, node: JsonObject) -> list[str]:
     """Describe the node that a rollout waits for, or at which it has failed."""
     name = get_name(node)
-    step = describe_missing_step(node, get_digest(rollout))
+    step = describe_missing_step(node, get_rollout_digest(rollout))
     if step is None:
         return []
     lines = []
-    if get_annotations(node).get(kube32.FIRMWARE_FAILED) != get_digest(rollout) or not has_failed(rollout):
+    if get_annotations(node).get(kube32.FIRMWARE_FAILED) != get_rollout_digest(rollout) or not has_failed(rollout):
         lines.append(f"the rollout {'waited' if has_failed(rollout) else 'is waiting'} for node {name} to {step}")
     if not is_node_ready(node):
         lines.append(f"node {name} is NotReady")

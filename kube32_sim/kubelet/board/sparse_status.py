@@ -3,9 +3,7 @@
 Follows `src/kubelet/kubelet.cpp` of kube32, whose baseline and release 0.1.0 write the same fields.
 """
 
-from collections.abc import Collection
-
-from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_nested
+from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_nested, omit_fields
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.annotations import CONTAINER_ID
 from kube32_sim.kubelet.node import addresses
@@ -33,7 +31,7 @@ def make_sparse(pod: JsonObject, state: PodState, full: JsonObject) -> JsonObjec
     else:
         omitted = set(_KUBELET_CONDITIONS).difference(_list_condition_types(state))
         conditions = [
-            _omit(each, _OMITTED_CONDITION_FIELDS) if each.get("type") in _KUBELET_CONDITIONS else each
+            omit_fields(each, _OMITTED_CONDITION_FIELDS) if each.get("type") in _KUBELET_CONDITIONS else each
             for each in full["conditions"]
             if each.get("type") not in omitted
         ]
@@ -60,17 +58,13 @@ def _list_condition_types(state: PodState) -> tuple[str, ...]:
 
 
 def _trim_container(full: JsonObject) -> JsonObject:
-    status = _omit(full, ("imageID", "containerID", "lastState"))
+    status = omit_fields(full, ("imageID", "containerID", "lastState"))
     if ended := get_nested(full, "state.terminated"):
         del status["image"]
-        status["state"] = {"terminated": _omit(ended, ("startedAt", "containerID"))}
+        status["state"] = {"terminated": omit_fields(ended, ("startedAt", "containerID"))}
     elif last := get_nested(full, "lastState.terminated"):
-        status["lastState"] = {"terminated": _omit(last, ("containerID",))}
+        status["lastState"] = {"terminated": omit_fields(last, ("containerID",))}
     return status
-
-
-def _omit(fields: JsonObject, names: Collection[str]) -> JsonObject:
-    return {name: value for name, value in fields.items() if name not in names}
 
 
 def build_id_annotation(pod: JsonObject, state: PodState, status: JsonObject) -> dict[str, str | None]:

@@ -11,7 +11,7 @@ from typing import Any
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.errors import collect_field_errors
-from kube32_sim.apimachinery.meta import get_nested
+from kube32_sim.apimachinery.meta import DELETION_FIELDS, get_nested, omit_fields
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer import field_validation
 from kube32_sim.apimachinery.serializer.decode import DecodeError, decode_value
@@ -41,7 +41,6 @@ _STRATEGIES: Mapping[tuple[str, str], Strategy] = {
     **scheduling.STRATEGIES,
 }
 _SERVER_FIELDS = ("resourceVersion", "uid", "creationTimestamp", "generation", "managedFields", "selfLink")
-_DELETION_FIELDS = ("deletionTimestamp", "deletionGracePeriodSeconds")
 
 
 def _build_resource_type(kind: str, group: str, plural: str) -> ResourceType:
@@ -78,10 +77,8 @@ def describe_unknown_kind(manifest: Manifest) -> str:
 def strip_server_fields(manifest: Manifest) -> JsonObject:
     """Return a copy of a manifest's object without what a server adds, so that `kubectl get` output can be applied."""
     obj = deepcopy(manifest.obj)
-    metadata = obj["metadata"]
-    was_stored = "uid" in metadata
-    for name in (*_SERVER_FIELDS, *_DELETION_FIELDS):
-        metadata.pop(name, None)
+    was_stored = "uid" in obj["metadata"]
+    obj["metadata"] = omit_fields(obj["metadata"], (*_SERVER_FIELDS, *DELETION_FIELDS))
     if manifest.kind != "Node":  # A Node is created with its status.
         obj.pop("status", None)
     if manifest.kind == "Pod" and isinstance(obj.get("spec"), dict):
