@@ -47,10 +47,10 @@ class ZoneRateLimiter:
         """Return whether a node would be tainted NoExecute if it failed, and the other nodes stayed as they are."""
         zone, is_ready = self._nodes.get(name, ("", False))
         ready_elsewhere = sum(count for (_, ready), count in self._counts.items() if ready) - is_ready
-        interval = self._compute_interval(self._counts[zone, True] - is_ready, self._counts[zone, False] + is_ready)
+        interval = self.compute_interval(self._counts[zone, True] - is_ready, self._counts[zone, False] + is_ready)
         return ready_elsewhere > 0 and interval < inf
 
-    def _compute_interval(self, ready: int, failed: int) -> float:
+    def compute_interval(self, ready: int, failed: int) -> float:
         """Return the seconds between two taints in a zone with these numbers of nodes, or infinity for no taints."""
         if ready and failed >= UNHEALTHY_MIN_NODES and failed / (ready + failed) >= UNHEALTHY_FRACTION:
             return inf if ready + failed <= LARGE_ZONE_SIZE else self._interval * LARGE_ZONE_SLOWDOWN
@@ -59,7 +59,7 @@ class ZoneRateLimiter:
     def acquire(self, name: str, now: float) -> float | None:
         """Request permission to taint a node NoExecute. Return None if granted, or else the time at which to retry."""
         zone, _ = self._nodes.get(name, ("", False))
-        interval = self._compute_interval(self._counts[zone, True], self._counts[zone, False])
+        interval = self.compute_interval(self._counts[zone, True], self._counts[zone, False])
         if interval == inf:
             return now + self._interval
         last_node, at = self._last_tainted.get(zone, ("", -inf))

@@ -699,3 +699,22 @@ def test_node_is_added_for_a_daemon_whose_rejected_pods_are_deleted():
     ]
     scenario = Scenario({**KUBERNETES, "scheduler_profile": "kestrel"}, [MACHINE], [], manifests)
     assert check_nodes_needed(scenario) == "yes"
+
+
+def test_purchase_keeps_a_zone_with_a_spared_control_plane_small_enough_for_evictions():
+    """If three workers fail beside n0, Kubernetes evicts none of their pods. So an even mix of zones does not hold."""
+    places = [("400Gi", "a"), ("260Gi", "b"), ("110Gi", "c")]
+    nodes = [build_machine(f"n{number}", *place) for number, place in enumerate(places)]
+    for node in nodes:
+        node["metadata"]["labels"][MODEL] = node["status"]["capacity"]["memory"]
+    nodes[0]["metadata"]["labels"][CONTROL_PLANE] = ""
+    terms = [{"topologyKey": HOSTNAME, "labelSelector": {"matchLabels": {"app": "spread"}}}]
+    affinity = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": terms}}
+    manifests = [
+        build_workload("Deployment", "picky", "80Gi", 5, nodeSelector={MODEL: "400Gi"}),
+        build_workload("Deployment", "spread", "140Gi", 5, affinity=affinity),
+    ]
+    scenario = Scenario(KUBERNETES, nodes, [build_workload("Deployment", "old", "40Gi", 5)], manifests)
+    answer = ask_about(scenario, "--nodes-needed", "--survive", "zone", "--workers-only")
+    assert answer.is_yes
+    assert answer.status["nodesNeeded"]["total"] == 5

@@ -5,11 +5,16 @@ of pod, each resource and each failure. The conditions ignore how the scheduler 
 """
 
 from collections import Counter
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
-from operator import mul
+from itertools import compress
+from math import inf
+from operator import countOf, mul
 from typing import NamedTuple
+
+from kube32_controllers.upstream.node_lifecycle import TAINT_INTERVAL
+from kube32_controllers.upstream.node_zones import LARGE_ZONE_SIZE, ZoneRateLimiter
 
 from kube32_sim.apimachinery.meta import get_namespaced_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
@@ -23,6 +28,7 @@ from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.scheduling.boards import find_node_type, release_pods
 from kube32_sim.features.preview.scheduling.dry_run import DryRunScheduler
 from kube32_sim.features.preview.scheduling.profiles import create_dry_run
+from kube32_sim.scheduler.cache import ZONE_LABEL
 
 type Purchase = tuple[int, ...]
 """The number of new nodes of each template."""
@@ -78,7 +84,7 @@ class Estimate:
         cluster: ClusterCopy,
         samples: Sequence[str],
         changed: Collection[str],
-        failures: Iterable[Sequence[str]],
+        failures: Sequence[Sequence[str]],
         *,
         unusable: Collection[str],
         fails_single_nodes: bool,
@@ -109,6 +115,9 @@ class Estimate:
         # Of the conditions to which new nodes contribute alike, only the one that lacks the most room matters.
         conditions.sort(key=lambda item: item.demand - item.existing)
         self._conditions = {(item.per_node, item.loses_new_node): item for item in conditions}.values()
+        self._zone_limits = list(
+            map(self._find_zone_limit, failures if cluster.is_upstream and not fails_single_nodes else ())
+        )
         self._ranked: list[list[Purchase]] = [[(0,) * len(samples)]]
 
     def may_suffice(self, purchase: Purchase) -> bool:
@@ -122,10 +131,11 @@ class Estimate:
             self._ranked.append(sorted(grown, key=self._rate, reverse=True)[:width])
         return self._ranked[total]
 
-    def _rate(self, purchase: Purchase) -> tuple[list[float], int, Purchase]:
+    def _rate(self, purchase: Purchase) -> tuple[bool, list[float], int, Purchase]:
         """Among equals, prefer an even mix, which suits pods that spread over zones, and then smaller nodes."""
         coverages = sorted(condition.compute_coverage(purchase) for condition in self._conditions)
-        return coverages, -sum(map(mul, purchase, purchase)), purchase
+        keeps_evicting = all(sum(compress(purchase, in_zone)) < too_many for in_zone, too_many in self._zone_limits)
+        return keeps_evicting, coverages, -sum(map(mul, purchase, purchase)), purchase
 
     def _is_hopeless(self, pod: JsonObject) -> bool:
         if is_tied_to_node(pod) and _get_node(pod):
@@ -173,6 +183,20 @@ class Estimate:
                 if any(per_node):
                     demand = sum(count * count_units(other.amounts) for other, count in confined.items())
                     yield _Condition(demand, sum(room.values()), per_node, loses_new_node)
+
+    def _find_zone_limit(self, failed: Sequence[str]) -> tuple[list[bool], float]:
+        """Return which templates are in a failed zone, and how many new nodes there would stop Kubernetes' evictions.
+
+        They stop if most but not all nodes of a zone fail, as can happen beside a control plane that is spared.
+        """
+        zones = {name: node.labels.get(ZONE_LABEL) for name, node in self._scheduler.table.nodes.items()}
+        spared = countOf(zones.values(), zones[failed[0]]) - len(failed)
+        workers = len(set(failed).difference(self._samples, self._unusable))
+        limiter = ZoneRateLimiter(TAINT_INTERVAL)
+        too_many = (
+            added for added in range(1, LARGE_ZONE_SIZE) if limiter.compute_interval(spared, workers + added) == inf
+        )
+        return [name in failed for name in self._samples], min(too_many, default=inf)
 
 
 def add(purchase: Purchase, index: int, number: int) -> Purchase:
