@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 
 from kube32_sim.apimachinery.errors import FieldError, forbidden_field, format_go_value, invalid_value, required
+from kube32_sim.apimachinery.meta import omit_fields
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.integers import MAX_INT32
 from kube32_sim.apimachinery.validation.names import format_range_error
@@ -124,14 +125,10 @@ def _validate_deadline_update(new: int | None, old: int | None) -> list[FieldErr
 def _validate_toleration_changes(new: list[JsonObject], old: list[JsonObject]) -> list[FieldError]:
     """Allow only new tolerations and changes to `tolerationSeconds`."""
     path = "spec.tolerations"
-    comparable = [_strip_toleration_seconds(toleration) for toleration in new]
-    if any(_strip_toleration_seconds(toleration) not in comparable for toleration in old):
+    comparable = [omit_fields(toleration, ["tolerationSeconds"]) for toleration in new]
+    if any(omit_fields(toleration, ["tolerationSeconds"]) not in comparable for toleration in old):
         return [forbidden_field(path, "existing toleration can not be modified except its tolerationSeconds")]
     return validate_tolerations(new, path)
-
-
-def _strip_toleration_seconds(toleration: JsonObject) -> JsonObject:
-    return {key: value for key, value in toleration.items() if key != "tolerationSeconds"}
 
 
 def _validate_gate_changes(new: Sequence[JsonObject], old: Sequence[JsonObject]) -> list[FieldError]:
