@@ -155,7 +155,10 @@ def _iter_other_orders(
         others = [pod for pod in pods if pod.workload != workload]
         yield own + others if workload in without_room else others + own
     # Small pods that come first can leave gaps that no large one fits.
-    yield sorted(pods, key=lambda pod: pod.spec.request.amounts)
+    *smaller, largest = sorted(pods, key=lambda pod: pod.spec.request.amounts)
+    yield [*smaller, largest]
+    # If the other large pods come first, the small ones crowd on the few nodes that could still take the last.
+    yield [*reversed(smaller), largest]
     ids = IdGenerator("orders")  # It is seeded, so the same question always gets the same answer.
     shuffles = (sorted(pods, key=lambda pod: ids.generate_uid()) for _ in range(_MAX_SHUFFLED_PODS // len(pods)))
     yield from islice({tuple(pod.workload for pod in order): order for order in shuffles}.values(), _MAX_SHUFFLES)
