@@ -29,7 +29,7 @@ class Shortfall(NamedTuple):
     """What a plan leaves undone. A smaller value is better.
 
     Attributes:
-        problems: The number of pods that do not run, and of other problems of the manifests.
+        problems: The number of pods without room, of workloads with other pods that do not run, and of other problems.
         stranded: The number of pods that failures strand. Failures are tried only if there is no problem.
     """
 
@@ -55,7 +55,7 @@ class Assessment:
     Attributes:
         placements: Those of the pods that needed a node, by key. `others` are the ones that the manifests do not have.
         unplaced: The keys of the pods that do not run, or that were lost on the way.
-        without_room: The number of those for which more nodes could make a difference.
+        without_room: The keys of those for which more nodes could make a difference.
         failures: The problems of the manifests other than their pods that do not run.
     """
 
@@ -64,7 +64,7 @@ class Assessment:
     placements: Mapping[str, Placement]
     others: Sequence[Placement]
     unplaced: Sequence[str]
-    without_room: int
+    without_room: Collection[str]
     failures: Sequence[str]
 
     @property
@@ -73,7 +73,9 @@ class Assessment:
 
     @property
     def shortfall(self) -> Shortfall:
-        return Shortfall(len(self.unplaced) + len(self.failures))
+        # A broken DaemonSet has one more broken pod on each new node, which must not cancel out the room that it adds.
+        broken = {self.placements[key].pod.workload for key in self.unplaced if key not in self.without_room}
+        return Shortfall(len(self.without_room) + len(broken) + len(self.failures))
 
 
 def assess(cluster: ClusterCopy, plan: Plan, outcome: Outcome) -> Assessment:
@@ -97,7 +99,7 @@ def assess(cluster: ClusterCopy, plan: Plan, outcome: Outcome) -> Assessment:
     failing = [key for key, item in placements.items() if not item.would_run]
     lost = [*outcome.unreplaced, *(victim.pod for victim in outcome.victims if victim.phase != "Pending")]
     unplaced = list(dict.fromkeys((*failing, *lost)))
-    without_room = sum(key in lost or _lacks_room(cluster, placements[key]) for key in unplaced)
+    without_room = {key for key in unplaced if key in lost or _lacks_room(cluster, placements[key])}
     failures = replace(prediction, placements=()).list_problems()
     return Assessment(plan, _list_additions(cluster, plan), placements, others, unplaced, without_room, failures)
 

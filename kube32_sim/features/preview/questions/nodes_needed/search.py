@@ -149,7 +149,7 @@ class PurchaseSearch:
         previous = None
         while not await self._holds(purchase := self._estimate.rank(total)[0]):
             result = self._get_worst(purchase)
-            if result.assessment.without_room <= self._estimate.hopeless_pods and not result.shortfall.stranded:
+            if len(result.assessment.without_room) <= self._estimate.hopeless_pods and not result.shortfall.stranded:
                 return None
             most = min(result.pods + 1, MAX_NODES)  # Each pod has a node of its own, and one more can fail.
             if total >= most:
