@@ -73,6 +73,12 @@ class Kind(Enum):
         "Kubernetes slows or stops its evictions if most but not all nodes of a zone fail, or all nodes of the "
         "cluster, so these pods stay on failed nodes: {objects}",
     )
+    ZONE_LIMITED = Definition(
+        Severity.REASON,
+        "zones that can have only a few workers",
+        "Kubernetes stops its evictions if most but not all nodes of a zone fail, which limits the number of workers "
+        "beside the control plane in zone{s} {objects}",
+    )
     ROLLOUT_WAITS_FOR_NODE = Definition(
         Severity.REASON,
         "nodes that block a rollout",

@@ -718,3 +718,49 @@ def test_purchase_keeps_a_zone_with_a_spared_control_plane_small_enough_for_evic
     answer = ask_about(scenario, "--nodes-needed", "--survive", "zone", "--workers-only")
     assert answer.is_yes
     assert answer.status["nodesNeeded"]["total"] == 5
+
+
+def build_control_plane(zone: str):
+    node = build_machine(f"main-{zone}", "10Gi", zone)
+    node["metadata"]["labels"][CONTROL_PLANE] = ""
+    return node
+
+
+def test_refusal_names_the_zones_that_can_have_no_third_worker():
+    workers = [build_machine(f"{zone}{number}", "100Gi", zone) for zone in "ab" for number in range(2)]
+    scenario = Scenario(
+        KUBERNETES, [*map(build_control_plane, "ab"), *workers], [], [build_workload("Deployment", "web", "60Gi", 3)]
+    )
+    answer = ask_about(scenario, "--nodes-needed", "--survive", "zone", "--workers-only")
+    assert not answer.is_yes
+    assert "limits the number of workers beside the control plane in zones a, b" in answer.stderr
+
+
+def test_control_plane_that_is_down_does_not_limit_its_zone():
+    """With its workers, all of zone a is down, so Kubernetes evicts. Zones c and d can have only two workers each."""
+    workers = [build_machine(f"{zone}{number}", "100Gi", zone) for zone in "ab" for number in range(2)]
+    with Scenario(KUBERNETES, [*map(build_control_plane, "acd"), *workers], [], []).start() as cluster:
+        cluster.fault("node/main-a")
+        cluster.advance(120)
+        manifests = [build_workload("Deployment", "web", "60Gi", 8)]
+        answer = ask(cluster, manifests, "--nodes-needed", "--survive", "zone", "--workers-only")
+    assert answer.is_yes
+    assert answer.status["nodesNeeded"]["total"] == 8
+
+
+def test_broken_daemon_does_not_hide_that_a_node_helps_other_pods():
+    """Each new node places one pod of `web`, and gets one more pod of `agent` that lacks its ConfigMap."""
+    agent = build_workload("DaemonSet", "agent", "100Mi")
+    get_pod_spec(agent)["containers"][0]["envFrom"] = [{"configMapRef": {"name": "absent"}}]
+    manifests = [agent, build_workload("Deployment", "web", "9600Mi", 3)]
+    answer = ask_about(Scenario(KUBERNETES, [MACHINE], [], manifests), "--nodes-needed")
+    assert answer.status["nodesNeeded"]["total"] == 2
+
+
+def test_failure_is_a_race_if_small_pods_can_crowd_on_the_nodes_that_the_last_large_one_needs():
+    zone_a = [build_node(f"a{number}", "linux", "a") for number in range(12)]
+    zone_b = [build_node(f"b{number}", "linux", "b") for number in range(9)]
+    sizes = {"large": ("10880Mi", 7), "task": ("4800Mi", 1), "medium": ("3200Mi", 2), "small": ("1600Mi", 2)}
+    workloads = [build_workload("Deployment", name, *size) for name, size in sizes.items()]
+    answer = ask_about(Scenario({"profile": "kestrel"}, zone_a, [*workloads, *zone_b], []), "--survive", "zone")
+    assert answer.judge(holds=True) == "race"

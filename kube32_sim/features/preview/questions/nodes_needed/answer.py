@@ -88,9 +88,9 @@ async def count_needed_nodes(
     if outcome.prediction.rejections:
         raise PreviewError("\n".join(outcome.prediction.rejections))
     assessment = assess(cluster, [apply], outcome)
-    domains = _list_failure_domains(cluster, failures)
+    domains = _find_domains(cluster, failures)
     templates = _list_templates(cluster, manifests, assessment, failures)
-    if not templates or any(map(ControlPlaneHosts(cluster).would_stop, domains)):
+    if not templates or any(map(ControlPlaneHosts(cluster).would_stop, domains.values())):
         return await _describe(cluster, outcome, assessment, failures)
     without_nodes = None if assessment.without_room else await _describe(cluster, outcome, assessment, failures)
     is_enough = without_nodes is not None and without_nodes.is_enough
@@ -123,17 +123,18 @@ async def count_needed_nodes(
             fewer = await search.find_fewer_than(result.assessment.total)
         has_daemon_race = bool(copy.store.count(DAEMONSETS) and list_pending_pods(copy))
         answer = await _finish(copy, result.assessment.plan, result.timing, failures)
+        if result.shortfall.stranded:
+            copy.warnings.add(Kind.ZONE_LIMITED, estimate.zone_limits)
         if result.luckier:
             race = describe_race(copy, result.timing, result.luckier)
             copy.warnings.add(Kind.RACE, answer.nodes_first.unplaced or "all pods", race=race)
         return replace(answer, nodes_last=fewer.assessment if fewer else None, must_arrive_together=has_daemon_race)
 
 
-def _list_failure_domains(cluster: ClusterCopy, failures: Failures | None) -> list[tuple[str, ...]]:
+def _find_domains(cluster: ClusterCopy, failures: Failures | None) -> dict[str, tuple[str, ...]]:
     if failures is None:
-        return []
-    state = cluster.capture_state()
-    return list(find_failure_domains(state, failures.domain_type, Warnings(), spared=failures.spared).values())
+        return {}
+    return find_failure_domains(cluster.capture_state(), failures.domain_type, Warnings(), spared=failures.spared)
 
 
 def _list_templates(
@@ -163,7 +164,7 @@ async def _add_samples(
         cluster,
         list(usable),
         changed,
-        _list_failure_domains(cluster, failures),
+        _find_domains(cluster, failures),
         unusable=samples.nodes.keys() - usable.keys(),
         fails_single_nodes=failures is not None and failures.domain_type == NODE,
     )

@@ -10,15 +10,15 @@ from dataclasses import replace
 from functools import partial
 from itertools import compress
 from math import inf
-from operator import countOf, mul
+from operator import mul
 from typing import NamedTuple
 
 from kube32_controllers.upstream.node_lifecycle import TAINT_INTERVAL
 from kube32_controllers.upstream.node_zones import LARGE_ZONE_SIZE, ZoneRateLimiter
 
-from kube32_sim.apimachinery.meta import get_namespaced_name, get_nested
+from kube32_sim.apimachinery.meta import get_labels, get_name, get_namespaced_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.node_state import reports_free_resources
+from kube32_sim.apis.core.node_state import is_node_ready, reports_free_resources
 from kube32_sim.apis.core.pod.state import is_active
 from kube32_sim.apis.kube32.memory import compute_charge, select_overhead
 from kube32_sim.features.preview.accounting.room import make_schedulable
@@ -71,12 +71,13 @@ class Estimate:
         cluster: The copy with the manifests, and with one sample node of each template.
         samples: The names of those nodes, in the order of the templates.
         changed: The UIDs of the pods that have been created or scheduled since the question was asked.
-        failures: The nodes of each failure that the pods must survive.
+        failures: The nodes of each failure that the pods must survive, by the name of its node or zone.
         unusable: The samples of further templates, which no purchase has.
         fails_single_nodes: The failures are those of nodes, and not of zones.
 
     Attributes:
         hopeless_pods: The number of pods that fit on no node, even if no other new pod gets in their way.
+        zone_limits: By zone, which templates are in it, and how many new nodes there would be too many.
     """
 
     def __init__(
@@ -84,7 +85,7 @@ class Estimate:
         cluster: ClusterCopy,
         samples: Sequence[str],
         changed: Collection[str],
-        failures: Sequence[Sequence[str]],
+        failures: Mapping[str, Sequence[str]],
         *,
         unusable: Collection[str],
         fails_single_nodes: bool,
@@ -109,15 +110,14 @@ class Estimate:
 
         needed = Counter(self._find_shape(pod) for pod in to_place if not is_tied_to_node(pod))
         conditions = list(self._iter_conditions(needed, ()))
-        for nodes in failures:
+        for nodes in failures.values():
             displaced = (pod for pod in staying if _get_node(pod) in nodes and not is_tied_to_node(pod))
             conditions += self._iter_conditions(needed + Counter(map(self._find_shape, displaced)), nodes)
         # Of the conditions to which new nodes contribute alike, only the one that lacks the most room matters.
         conditions.sort(key=lambda item: item.demand - item.existing)
         self._conditions = {(item.per_node, item.loses_new_node): item for item in conditions}.values()
-        self._zone_limits = list(
-            map(self._find_zone_limit, failures if cluster.is_upstream and not fails_single_nodes else ())
-        )
+        zones = failures if cluster.is_upstream and not fails_single_nodes else {}
+        self.zone_limits = dict(self._iter_zone_limits(state.nodes, zones))
         self._ranked: list[list[Purchase]] = [[(0,) * len(samples)]]
 
     def may_suffice(self, purchase: Purchase) -> bool:
@@ -134,7 +134,9 @@ class Estimate:
     def _rate(self, purchase: Purchase) -> tuple[bool, list[float], int, Purchase]:
         """Among equals, prefer an even mix, which suits pods that spread over zones, and then smaller nodes."""
         coverages = sorted(condition.compute_coverage(purchase) for condition in self._conditions)
-        keeps_evicting = all(sum(compress(purchase, in_zone)) < too_many for in_zone, too_many in self._zone_limits)
+        keeps_evicting = all(
+            sum(compress(purchase, in_zone)) < too_many for in_zone, too_many in self.zone_limits.values()
+        )
         return keeps_evicting, coverages, -sum(map(mul, purchase, purchase)), purchase
 
     def _is_hopeless(self, pod: JsonObject) -> bool:
@@ -184,19 +186,20 @@ class Estimate:
                     demand = sum(count * count_units(other.amounts) for other, count in confined.items())
                     yield _Condition(demand, sum(room.values()), per_node, loses_new_node)
 
-    def _find_zone_limit(self, failed: Sequence[str]) -> tuple[list[bool], float]:
-        """Return which templates are in a failed zone, and how many new nodes there would stop Kubernetes' evictions.
+    def _iter_zone_limits(
+        self, nodes: Sequence[JsonObject], failures: Mapping[str, Sequence[str]]
+    ) -> Iterator[tuple[str, tuple[list[bool], int]]]:
+        """Yield the limits of the zones whose failure would stop Kubernetes' evictions if they had more workers.
 
-        They stop if most but not all nodes of a zone fail, as can happen beside a control plane that is spared.
+        Those stop if most but not all nodes of a zone fail, as can happen beside a control plane that is spared.
         """
-        zones = {name: node.labels.get(ZONE_LABEL) for name, node in self._scheduler.table.nodes.items()}
-        spared = countOf(zones.values(), zones[failed[0]]) - len(failed)
-        workers = len(set(failed).difference(self._samples, self._unusable))
-        limiter = ZoneRateLimiter(TAINT_INTERVAL)
-        too_many = (
-            added for added in range(1, LARGE_ZONE_SIZE) if limiter.compute_interval(spared, workers + added) == inf
-        )
-        return [name in failed for name in self._samples], min(too_many, default=inf)
+        compute_interval = ZoneRateLimiter(TAINT_INTERVAL).compute_interval
+        for zone, failed in failures.items():
+            in_zone = (node for node in nodes if get_labels(node).get(ZONE_LABEL) == zone)
+            spared = sum(is_node_ready(node) and get_name(node) not in failed for node in in_zone)
+            workers = len(set(failed).difference(self._samples, self._unusable))
+            if stops := [new for new in range(1, LARGE_ZONE_SIZE) if compute_interval(spared, workers + new) == inf]:
+                yield zone, ([name in failed for name in self._samples], min(stops))
 
 
 def add(purchase: Purchase, index: int, number: int) -> Purchase:
