@@ -46,7 +46,7 @@ def admit(worker: PodWorker, problems: StartProblems, context: NodeContext, now:
             return reject_pod(state, grant, now)
         context.pods.set_grant(worker, grant)
     if is_new:
-        worker.runtime.warn_about_memory_limits()
+        worker.runtime.notices.warn_about_memory_limits()
     if error := problems.pod_error or assign_address(worker, context):
         return reject_pod(state, error, now)
     worker.runtime.record.start_failures = problems.failures or None
@@ -54,7 +54,7 @@ def admit(worker: PodWorker, problems: StartProblems, context: NodeContext, now:
         # Keep the notice from the pod's first check, which the user has seen as an Event. Later checks skip the volumes
         # and the sandbox, so their notice could list fewer assumptions.
         if (name, unsimulated.START) not in worker.runtime.record.notices:
-            worker.runtime.add_notice(name, unsimulated.START, unsimulated.format_start_notice(clauses))
+            worker.runtime.notices.add(name, unsimulated.START, unsimulated.format_start_notice(clauses))
     if is_new or state.blocked is not None:
         result = pod_lifecycle.create_sandbox(state, problems.config_errors, context.rules.pod_start_latency, now)
         return result._replace(events=problems.warnings)

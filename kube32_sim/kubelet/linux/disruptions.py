@@ -41,7 +41,7 @@ def enforce_storage_limits(worker: PodWorker, state: PodState, now: float) -> No
     entry = worker.entry
     if state.is_terminal or state.termination is not None:
         return
-    termination = eviction.check_storage_limits(entry.pod, worker.runtime.get_disk_usage, now)
+    termination = eviction.check_storage_limits(entry.pod, worker.runtime.volumes.measure_disk_usage, now)
     if termination is None:
         entry.storage_check_at = None
         return
@@ -85,7 +85,7 @@ async def disrupt_pods(context: NodeContext) -> None:
 def _evict_one(resource: eviction.StarvedResource, context: NodeContext) -> None:
     def rank(worker: PodWorker) -> tuple[object, ...]:
         usage = eviction.measure_usage(
-            worker.pod, resource, worker.runtime.get_usage(), worker.runtime.get_disk_usage()
+            worker.pod, resource, worker.runtime.get_usage(), worker.runtime.volumes.measure_disk_usage()
         )
         return eviction.rank_for_eviction(worker.pod, resource, usage)
 

@@ -79,9 +79,9 @@ class LinuxPlatform(Platform):
         # As upstream, a change of the status alone causes no sync.
         fields = ("generation", "labels", "annotations", "deletionTimestamp")
         if any(old["metadata"].get(field) != worker.pod["metadata"].get(field) for field in fields):
-            worker.runtime.sync_volumes(worker.runtime.clock.now())
+            worker.runtime.volumes.sync(worker.runtime.clock.now())
         if entry.state is not None and not entry.needs_resume and get_annotations(old) != get_annotations(worker.pod):
-            worker.runtime.warn_about_memory_limits()
+            worker.runtime.notices.warn_about_memory_limits()
 
     async def prepare_pod(self, worker: PodWorker, context: NodeContext) -> None:
         if self._rules.waits_for_volumes and worker.entry.volumes is None:

@@ -25,7 +25,7 @@ async def handle_missing_object(runtime: PodRuntime, container: str, kind: str, 
     if kind == "Secret" and await _is_assumed_secret(runtime.client, runtime.pod, name):
         clause = f"the missing {missing}{SUPPLIED_SUFFIX}"
         advice = f"check the name, or annotate the namespace with {ASSUME_SECRETS}=false to make pods wait"
-        runtime.add_notice(container, f"assumed {missing}", format_start_notice([clause], advice))
+        runtime.notices.add(container, f"assumed {missing}", format_start_notice([clause], advice))
         return True
     actions = [
         AuthorizationAttributes(verb, resource=f"{kind.lower()}s", namespace=namespace, name=name)
@@ -38,7 +38,7 @@ async def handle_missing_object(runtime: PodRuntime, container: str, kind: str, 
             f"it needs the {missing}, which pod {creator} may create, but that pod's command is not run; "
             "supply it yourself"
         )
-        runtime.add_notice(container, f"awaited {missing}", Notice(text, "or run that pod as a local program"))
+        runtime.notices.add(container, f"awaited {missing}", Notice(text, "or run that pod as a local program"))
     return False
 
 

@@ -33,7 +33,7 @@ class PodWorker:
         running = {container.name for container in containers if container.running is not None}
         runtime.stop_all_except(running)
         has_script_ended = bool(result.starts) and runtime.start(result.starts, running)
-        for notice in runtime.pop_notices():
+        for notice in runtime.notices.pop():
             self.entry.outbox.events += (PodLifecycleEvent("Warning", unsimulated.REASON, notice),)
         for container in containers:
             if container.in_post_start:

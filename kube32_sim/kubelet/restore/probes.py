@@ -34,7 +34,7 @@ def _was_evaluated(record: AttemptRecord, kind: ProbeKind, runtime: PodRuntime) 
     was_due = not delay or record.attempt.started_at + 1 + delay <= runtime.clock.now()
     command = (probe.get("exec") or {}).get("command")
     if not command:
-        result = runtime.decide_network_probe(record, kind)
+        result = runtime.ports.decide_probe(record, kind)
         return was_due and not ports.may_listen(record) and result is not None and not result.success
     had_known_files = not record.obstacle and find_stock_image(spec.get("image", "")) is not None
     return (was_due or had_known_files) and not commands.find_program_obstacle(spec, command[0])

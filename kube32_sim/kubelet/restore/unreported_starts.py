@@ -35,7 +35,7 @@ async def recover_unreported_starts(pod: JsonObject, runtime: PodRuntime) -> Jso
         status["restartCount"] = reported
         status["containerID"] = runtime.derive_container_id(name, reported)
         if hook := get_hook(runtime.get_container_spec(name), "postStart").get("exec"):
-            runtime.report_assumed_success(name, "postStart hook", hook.get("command") or (), _LOST_RESULT)
+            runtime.notices.report_assumed_success(name, "postStart hook", hook.get("command") or (), _LOST_RESULT)
     return None if recovered == pod else recovered
 
 

@@ -38,8 +38,6 @@ class AttemptOwner(PodHandle, Protocol):
 
     def handle_given_up(self, record: AttemptRecord) -> None: ...
 
-    def report_assumed_success(self, name: str, subject: str, command: Sequence[str], obstacle: str) -> None: ...
-
 
 class AttemptRuntime:
     """A running attempt. It is the `ProgramListener` of its program, and keeps what it learns in `record`."""
@@ -67,7 +65,7 @@ class AttemptRuntime:
             self._shell = ContainerShell(self._owner, self.record, self._owner.get_script_runner(), self)
             image = self._owner.get_container_spec(self.name).get("image", "")
             if commands.lacks_shell(image) and not sources.has_script(self.record.behavior):
-                self._owner.add_notice(self.name, "image", unsimulated.format_missing_shell_notice(image))
+                self._owner.notices.add(self.name, "image", unsimulated.format_missing_shell_notice(image))
                 self._owner.wake()
         return self._shell
 
@@ -197,12 +195,12 @@ class AttemptRuntime:
                 self.record.failed_probe = None
         elif kind == self.record.failed_probe:
             probe.result = unsimulated.STILL_FAILING
-            self._owner.add_notice(self.name, f"{kind} probe", unsimulated.format_lost_probe_notice(kind, result))
+            self._owner.notices.add(self.name, f"{kind} probe", unsimulated.format_lost_probe_notice(kind, result))
         elif unsimulated.assume_probe_result(self.record, kind) == unsimulated.CRASHED:
             probe.result = unsimulated.CRASHED
         else:
             probe.result = PROBE_SUCCESS
-            self._owner.report_assumed_success(self.name, f"{kind} probe", command, result)
+            self._owner.notices.report_assumed_success(self.name, f"{kind} probe", command, result)
         self._tasks.pop(kind, None)
         self._owner.wake()
 
@@ -228,7 +226,7 @@ class AttemptRuntime:
             success = False  # The API accepts this handler, but no kubelet implements it.
         elif "exec" not in hook:
             notice = unsimulated.format_request_notice(f"{kind} hook", sources.find_request_obstacle(self.record, hook))
-            self._owner.add_notice(self.name, f"{kind} hook", notice)
+            self._owner.notices.add(self.name, f"{kind} hook", notice)
         elif command := hook["exec"].get("command"):
             success = await self._run_hook_command(kind, command)
         self._finish_hook(kind, success=success)
@@ -243,11 +241,10 @@ class AttemptRuntime:
         result = self._find_obstacle(command) or await self.get_shell().run_hook(kind, command)
         if isinstance(result, bool):
             return result
-        self._owner.report_assumed_success(self.name, f"{kind} hook", command, result)
+        self._owner.notices.report_assumed_success(self.name, f"{kind} hook", command, result)
         # The hook was not simulated, but is assumed to have succeeded. It might have written to any file of the
         # container or its writable volumes, so mark their contents as unknown.
-        for location in self._owner.list_written_volumes(self.name):
-            location.volume.forget()
+        self._owner.volumes.forget_written(self.name)
         self.record.forget_files()
         return True
 

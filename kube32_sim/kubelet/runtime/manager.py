@@ -185,7 +185,7 @@ class ContainerRuntime:
     def answer_port(self, pod_uid: str, port: int) -> PortAnswer:
         """Return what a pod does on a TCP port. Nothing is known about a pod that this server does not run."""
         pod = self.pods.get(pod_uid)
-        return PortAnswer() if pod is None else pod.answer_port(port)
+        return PortAnswer() if pod is None else pod.ports.answer(port)
 
     def outdate_answers(self, pod_uid: str) -> None:
         """Tell the scripts that have connected to a pod that `answer_port` may now say something else."""

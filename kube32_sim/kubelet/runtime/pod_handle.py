@@ -5,9 +5,10 @@ from typing import Protocol
 from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import Client
-from kube32_sim.kubelet.runtime.records import AttemptRecord, PodRecord
-from kube32_sim.kubelet.runtime.unsimulated import Notice
-from kube32_sim.kubelet.runtime.volumes import VolumeLocation
+from kube32_sim.kubelet.runtime.pod_notices import PodNotices
+from kube32_sim.kubelet.runtime.pod_ports import PodPorts
+from kube32_sim.kubelet.runtime.pod_volumes import PodVolumes
+from kube32_sim.kubelet.runtime.records import PodRecord
 
 
 class PodHandle(Protocol):
@@ -32,25 +33,19 @@ class PodHandle(Protocol):
     def pod(self) -> JsonObject:
         """The latest revision of the pod. Do not modify it, and do not keep it: decoded pods are large."""
 
+    @property
+    def volumes(self) -> PodVolumes: ...
+
+    @property
+    def notices(self) -> PodNotices: ...
+
+    @property
+    def ports(self) -> PodPorts: ...
+
     def get_container_spec(self, name: str) -> JsonObject: ...
-
-    def find_writable_volume(self, name: str) -> VolumeLocation | None:
-        """Return where the files of one of the pod's volumes are, or None if they come from API objects."""
-
-    def list_written_volumes(self, container: str) -> list[VolumeLocation]:
-        """Return the volumes that a container mounts for writing, including the pod's /dev/shm."""
-
-    def warn(self, text: str) -> None:
-        """Tell the user about a limit of the simulation that affects the pod."""
-
-    def add_notice(self, name: str, subject: str, notice: Notice) -> None:
-        """Tell the user what is assumed about a container, once for each subject. The Event needs a `wake`."""
 
     def wake(self) -> None:
         """Make the kubelet sync the pod."""
-
-    def report_network_probes(self, record: AttemptRecord) -> None:
-        """Tell the user which network probes are not sent, and which of a local program's handlers a board ignores."""
 
     def notify_files_changed(self) -> None:
         """Report that files have changed, so that exec probes and the disk usage may have changed too."""

@@ -2,17 +2,15 @@
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from math import inf
-from typing import TYPE_CHECKING, NamedTuple, Protocol, get_args
+from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from kube32_sim.apimachinery.clock.base import Clock
-from kube32_sim.apimachinery.meta import get_annotations, get_nested
-from kube32_sim.apimachinery.quantity import is_quantity, parse_value
+from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.state import is_sidecar
-from kube32_sim.apis.sim.annotations import LOG, MEMORY_USAGE, is_job_or_hook_pod
+from kube32_sim.apis.sim.annotations import LOG, is_job_or_hook_pod
 from kube32_sim.apis.sim.container_behaviors import AttemptBehavior, ContainerBehavior, ImagePull
 from kube32_sim.client import Client
-from kube32_sim.kubelet.runtime import commands, network_files, ports, sources, unsimulated
+from kube32_sim.kubelet.runtime import sources, unsimulated
 from kube32_sim.kubelet.runtime.attempt import AttemptRuntime
 from kube32_sim.kubelet.runtime.behaviors import BehaviorSet
 from kube32_sim.kubelet.runtime.cached_pod import CachedPod
@@ -22,7 +20,6 @@ from kube32_sim.kubelet.runtime.interface import (
     Attempt,
     AttemptPlan,
     ContainerKind,
-    DiskUsage,
     HookKind,
     HookResult,
     ProbeKind,
@@ -30,14 +27,13 @@ from kube32_sim.kubelet.runtime.interface import (
     ProbeResult,
     RuntimeFeatures,
     SetupFault,
-    find_handler_port,
-    find_volume,
-    get_network_action,
-    is_wasm_container,
     iter_containers,
 )
 from kube32_sim.kubelet.runtime.job_attempts import count_earlier_failures, find_job
 from kube32_sim.kubelet.runtime.mounted_sources import SourceUsers, list_mounted_sources
+from kube32_sim.kubelet.runtime.pod_notices import PodNotices
+from kube32_sim.kubelet.runtime.pod_ports import PodPorts
+from kube32_sim.kubelet.runtime.pod_volumes import PodVolumes, limits_disk_usage
 from kube32_sim.kubelet.runtime.program import (
     MAX_TERMINATION_MESSAGE_LENGTH,
     RUNC_ERROR_PREFIX,
@@ -50,11 +46,7 @@ from kube32_sim.kubelet.runtime.stock_images import find_stock_image
 from kube32_sim.kubelet.runtime.unsimulated import PROBE_SUCCESS
 from kube32_sim.kubelet.runtime.usage import PodUsage, simulate_pod_usage
 from kube32_sim.kubelet.runtime.volumes import (
-    SANDBOX_FILES,
-    SHARED_MEMORY,
     PersistentVolumes,
-    VolumeLocation,
-    locate_volume,
 )
 from kube32_sim.storage.logs import LogStore, Stream
 
@@ -66,8 +58,6 @@ if TYPE_CHECKING:
 MAX_POD_TERMINATION_MESSAGES_LENGTH = 12 << 10  # Upstream divides this evenly between all of a pod's containers.
 
 LOG_CHECK_BYTES = 64 << 10  # how much a log grows between two checks of the pod's disk usage
-# A log counts toward ephemeral storage only up to this size, at which upstream rotates and compresses it.
-MAX_LOG_FILE_BYTES = 10 << 20
 _NO_RUN = AttemptBehavior()
 
 
@@ -114,7 +104,9 @@ class NodeHandle(NamedTuple):
 
 
 class PodRuntime:
-    """The containers of one pod. It is the lifecycle's `RuntimeView`, and the `AttemptOwner` of its attempts.
+    """The attempts of one pod's containers. It is the lifecycle's `RuntimeView`, and their `AttemptOwner`.
+
+    `volumes`, `notices` and `ports` show the pod as it is now, so do not keep them.
 
     Attributes:
         cached: The latest known revision of the pod.
@@ -173,6 +165,41 @@ class PodRuntime:
     @property
     def clock(self) -> Clock:
         return self._node.runtime.clock
+
+    @property
+    def volumes(self) -> PodVolumes:
+        shared = self.shared
+        return PodVolumes(
+            uid=self.uid,
+            cached=self.cached,
+            record=self.record,
+            features=self._node.features,
+            persistent=shared.volumes,
+            local_programs=shared.local_programs,
+        )
+
+    @property
+    def notices(self) -> PodNotices:
+        return PodNotices(
+            pod_name=self.key[1],
+            cached=self.cached,
+            record=self.record,
+            features=self._node.features,
+            consult_behavior=self._consult_behavior,
+            send_warning=self.shared.warn,
+        )
+
+    @property
+    def ports(self) -> PodPorts:
+        return PodPorts(
+            cached=self.cached,
+            record=self.record,
+            features=self._node.features,
+            running=[attempt.record for attempt in self.running.values()],
+            consult_behavior=self._consult_behavior,
+            notices=self.notices,
+            wake=self.wake,
+        )
 
     def get_container_spec(self, name: str) -> JsonObject:
         return self.cached.find_container(name)[0]
@@ -266,57 +293,12 @@ class PodRuntime:
             return ProbeResult(behavior.probes[kind], f"{behavior.display_name} sets probes.{kind} to false")
         command = (spec[f"{kind}Probe"].get("exec") or {}).get("command")
         if not command:
-            return self._answer_network_probe(self._get_record(attempt), kind, has_started=running is not None)
+            return self.ports.answer_probe(self._get_record(attempt), kind, has_started=running is not None)
         if behavior is not None and (answer := behavior.find_exec_answer(command)) is not None:
             return ProbeResult(answer.exit_code == 0, answer.stdout + answer.stderr)
         if self._node.runtime.strict:
             return PROBE_SUCCESS
         return None if running is None else running.get_probe_result(kind, due)
-
-    def _answer_network_probe(self, record: AttemptRecord, kind: ProbeKind, *, has_started: bool) -> ProbeResult | None:
-        """Return the result of a probe that is not sent, or None until it is known what the pod's containers run."""
-        if not has_started and self._has_described_sibling(record.attempt.name):
-            return None  # That container may be about to start, and to answer this probe.
-        result = self.decide_network_probe(record, kind)
-        if result is None or (result.success and record.is_startup_crash):
-            return unsimulated.assume_probe_result(record, kind)
-        # A server may be about to start: in a container that starts with this one, or in a script's first turn.
-        is_early = not has_started or any(each.record.is_script_starting for each in self.running.values())
-        return None if is_early and not result.errored and not result.success else result
-
-    def _has_described_sibling(self, name: str) -> bool:
-        names = (spec["name"] for spec, kind in iter_containers(self.pod) if kind != "init" and spec["name"] != name)
-        return any(behavior is not None and behavior.http for behavior in map(self._consult_behavior, names))
-
-    def decide_network_probe(self, record: AttemptRecord, kind: ProbeKind) -> ProbeResult | None:
-        """Return the result of a probe that is not sent, or None if it must be assumed."""
-        spec = self.get_container_spec(record.attempt.name)
-        probe = spec[f"{kind}Probe"]
-        action = get_network_action(probe)
-        if (port := find_handler_port(spec, probe)) is None:
-            return ProbeResult(False, f'strconv.Atoi: parsing "{action["port"]}": invalid syntax', errored=True)
-        if action.get("host") not in (None, "", self.pod_ip) or self._has_local_program():
-            return None
-        return ports.decide_probe_result(probe, self.pod_ip, port, self.answer_port(port, record))
-
-    def answer_port(self, port: int, *starting: AttemptRecord) -> ports.PortAnswer:
-        """Return what the pod does on a TCP port, once the attempts in `starting` run too."""
-        records = {
-            record.attempt.name: record for record in (*(run.record for run in self.running.values()), *starting)
-        }
-        running = [
-            ports.RunningContainer(record, self._consult_behavior(name))
-            for name, record in records.items()
-            if self._may_serve(name)
-        ]
-        return ports.decide_answer(self.pod, port, running, has_local_program=self._has_local_program(*starting))
-
-    def _has_local_program(self, *starting: AttemptRecord) -> bool:
-        records = (*self.record.attempts.values(), *starting)
-        return any(record.local_rule is not None and self._may_serve(record.attempt.name) for record in records)
-
-    def _may_serve(self, name: str) -> bool:
-        return self.cached.find_container(name)[1] != "init"
 
     def _review_ports(self, changed: str) -> None:
         """Tell scripts and the other containers' probes that a container has started or ended."""
@@ -335,14 +317,6 @@ class PodRuntime:
     def get_usage(self) -> PodUsage:
         """Return the CPU and memory usage of the running containers."""
         return simulate_pod_usage(self.pod, self._node.runtime.behaviors, self._node.get_labels())
-
-    def get_disk_usage(self) -> DiskUsage:
-        """Return the size of scripts' files and of logs. The kubelet is woken when it changes, if the pod limits it."""
-        volumes = {name: volume.files for name, volume in self.record.volumes.items() if volume.files is not None}
-        return DiskUsage(
-            {name: files.used for name, files in volumes.items() if "emptyDir" in find_volume(self.pod, name)},
-            {name: _measure_disk_usage(record) for name, record in self.record.attempts.items()},
-        )
 
     def _consult_behavior(self, name: str) -> ContainerBehavior | None:
         """Return the behavior of a container, and count it as used if it has an effect in the container's state."""
@@ -429,8 +403,7 @@ class PodRuntime:
         if attempts or has_ended_attempts:
             self.record.has_lost_state = True
             for spec, _ in iter_containers(self.pod):
-                for location in self.list_written_volumes(spec["name"]):
-                    location.volume.forget()
+                self.volumes.forget_written(spec["name"])
         self._start(attempts, {attempt.name for attempt in attempts}, resumed=True)
 
     def start(self, attempts: Iterable[Attempt], running: Collection[str]) -> bool:
@@ -451,13 +424,13 @@ class PodRuntime:
             # A local program may write anything to its volumes. Mark them unknown only after its start, which copies
             # the files that scripts have written there.
             if attempt.record.local_rule is not None:
-                self._set_unknown_writer(attempt.record, is_running=True)
+                self.volumes.set_unknown_writer(attempt.record, is_running=True)
         return started
 
     def _add_attempt(self, attempt: Attempt, *, resumed: bool) -> AttemptRuntime:
         self._stop(attempt.name)
-        self.sync_volumes(attempt.started_at)
-        self._rewrite_hosts_file()
+        self.volumes.sync(attempt.started_at)
+        self.volumes.rewrite_hosts_file()
         record = self.record.attempts[attempt.name] = self._create_record(attempt, lacks_history=resumed)
         if record.behavior is not None:
             self._node.runtime.behaviors.unused.discard(record.behavior.name)
@@ -471,23 +444,10 @@ class PodRuntime:
             self._write_log(record, log.encode(), "stdout", attempt.started_at)
         if record.obstacle:
             self._report_skipped_command(record)
-            self._set_unknown_writer(record, is_running=True)
+            self.volumes.set_unknown_writer(record, is_running=True)
         self.running[attempt.name] = AttemptRuntime(self, record)
         self._review_ports(attempt.name)
         return self.running[attempt.name]
-
-    def sync_volumes(self, now: float) -> None:
-        """Show the current ConfigMaps, Secrets, labels and annotations in the pod's volumes."""
-        self.record.sync_volumes(now)
-        if (local_programs := self.get_local_programs()) is not None:
-            local_programs.update_volumes(self.uid)
-
-    def _rewrite_hosts_file(self) -> None:
-        """Undo the containers' changes to the pod's /etc/hosts, as the kubelet does before it starts any of them."""
-        sandbox = self.record.volumes.get(SANDBOX_FILES)
-        if sandbox is not None and sandbox.files is not None:
-            text = network_files.format_hosts_file(self.pod, self.pod_ip)
-            sandbox.files.overwrite_file("hosts", None if text is None else text.encode(errors="replace"))
 
     def send_sigterm(self, name: str, time: float) -> None:
         """Signal a running container's program at a Unix time. Repeated calls send one signal."""
@@ -513,49 +473,14 @@ class PodRuntime:
         if (attempt := self.running.pop(name, None)) is not None:
             attempt.stop()
             self._review_ports(name)
-            self.sync_volumes(self.clock.now())
+            self.volumes.sync(self.clock.now())
             if attempt.record.obstacle or attempt.record.local_rule is not None:
-                self._set_unknown_writer(attempt.record, is_running=False)
-
-    def pop_notices(self) -> tuple[str, ...]:
-        """Return the messages for the NotSimulated Events that the kubelet has not recorded yet."""
-        notices = self.record.new_notices
-        self.record.new_notices = ()
-        return notices
-
-    def warn_about_memory_limits(self) -> None:
-        """Warn if a real Linux node would kill the pod's containers, because the simulator enforces no limits."""
-        pod = self.pod
-        specs = (*pod["spec"]["containers"], *filter(is_sidecar, pod["spec"].get("initContainers") or ()))
-        limits = []
-        for spec in specs:
-            text = get_nested(spec, "resources.limits.memory")
-            if text and is_quantity(text) and not is_wasm_container(pod, spec) and (limit := parse_value(text)):
-                limits.append(limit)
-                behavior = self._consult_behavior(spec["name"])
-                if behavior is not None and parse_value(behavior.usage.get("memory", "0")) > limit:
-                    self.warn(
-                        f'container "{spec["name"]}" uses {behavior.usage["memory"]} of memory, but its limit of '
-                        f"{text} is not enforced; to end it, give the behavior the reason OOMKilled"
-                    )
-        usage = get_annotations(pod).get(MEMORY_USAGE) if len(limits) == len(specs) else None
-        if usage and is_quantity(usage) and parse_value(usage) > sum(limits):
-            self.warn(
-                f"the memory usage of {usage} exceeds the pod's limits, which are not enforced; "
-                "use a ContainerBehavior with the reason OOMKilled"
-            )
-
-    def warn(self, text: str) -> None:
-        self._node.runtime.warn(f"pod/{self.key[1]}", text)
+                self.volumes.set_unknown_writer(attempt.record, is_running=False)
 
     def release(self) -> None:
         """End all attempts and free the pod's files."""
         self.stop_all_except()
-        for volume in self.record.volumes.values():
-            volume.forget()
-        if (local_programs := self.get_local_programs()) is not None:
-            local_programs.remove_volumes(self.record.volumes.values())
-        self.record.volumes.clear()
+        self.volumes.release()
 
     def remove(self) -> None:
         """Release the pod, and remove it from the runtime."""
@@ -577,7 +502,7 @@ class PodRuntime:
         assert record.given_up_at is not None
         self.shared.outdate_answers(self.uid)  # The program that is not run may be a server.
         self._fail_if_required(record, record.given_up_at)
-        self._set_unknown_writer(record, is_running=True)
+        self.volumes.set_unknown_writer(record, is_running=True)
         self._report_skipped_command(record)
 
     def _fail_if_required(self, record: AttemptRecord, time: float) -> None:
@@ -601,69 +526,13 @@ class PodRuntime:
             record.exit = ProgramExit(unsimulated.EXIT_CODE, time, unsimulated.REASON, message)
 
     def _report_skipped_command(self, record: AttemptRecord) -> None:
-        """Tell the user about a command that is not run, unless it is a server that keeps running, as servers do."""
-        pod = self.pod
         if self.shared.skipped_programs is not None and self._node.features.reports_assumptions:
-            self.shared.skipped_programs.add(pod)
-        spec, kind = self.cached.find_container(record.attempt.name)
+            self.shared.skipped_programs.add(self.pod)
         if record.exit is not None:
             self._write_log(record, f"{record.exit.message}\n".encode(errors="replace"), "stderr", record.exit.time)
-            outcome = unsimulated.FAILURE
-        else:
-            duration = unsimulated.get_assumed_duration(pod, spec, kind)
-            is_awaited = duration < inf or (
-                unsimulated.is_task(pod, spec, kind) and self._node.features.reports_assumptions
-            )
-            # A command such as `nc -l` is given up at its start, and so is like any other server that is not run.
-            has_run = (
-                record.lacks_history or sources.has_script(record.behavior) or not commands.runs_network_client(spec)
-            )
-            is_news = (record.given_up_at is not None and has_run) or (is_awaited and not record.lacks_history)
-            if not is_news or sources.is_end_described(pod, kind, self._get_run(record)):
-                return
-            outcome = unsimulated.describe_assumed_duration(duration)
-        self.add_notice(spec["name"], unsimulated.COMMAND, unsimulated.format_command_notice(spec, record, outcome))
+        self.notices.report_skipped_command(record, self._get_run(record))
 
-    def report_assumed_success(self, name: str, subject: str, command: Sequence[str], obstacle: str) -> None:
-        self.add_notice(name, subject, unsimulated.format_exec_notice(subject, command, obstacle))
-
-    def report_network_probes(self, record: AttemptRecord) -> None:
-        name = record.attempt.name
-        spec = self.get_container_spec(name)
-        if not self._node.features.runs_probes:
-            if record.local_rule is not None and (notice := unsimulated.format_ignored_handlers_notice(spec)):
-                self.add_notice(name, "probes and hooks", notice)
-                self.wake()
-            return
-        for kind in get_args(ProbeKind):
-            probe = spec.get(f"{kind}Probe")
-            is_described = record.behavior is not None and kind in record.behavior.probes
-            if probe and "exec" not in probe and not is_described and self.decide_network_probe(record, kind) is None:
-                subject = f"{kind} probe"
-                if record.local_rule is None:
-                    self.add_notice(name, subject, unsimulated.format_network_probe_notice(kind))
-                elif obstacle := sources.find_request_obstacle(record, probe):
-                    self.add_notice(name, subject, unsimulated.format_request_notice(subject, obstacle))
-                self.wake()
-
-    def add_notice(self, name: str, subject: str, notice: unsimulated.Notice) -> None:
-        """Tell the user what is assumed about a container, once for each subject, such as "preStop hook"."""
-        is_new = (name, subject) not in self.record.notices
-        self.record.notices[name, subject] = str(notice)
-        if is_new:
-            self.warn(unsimulated.format_message(name, notice))
-            # A board normally records only kube32's own Events. A local program really runs, so its user expects its
-            # probes and Services to work, and must be told on any node if they do not.
-            attempt = self.record.attempts.get(name)
-            if self._node.features.reports_assumptions or (attempt is not None and attempt.local_rule is not None):
-                self.record.new_notices += (unsimulated.format_message(name, notice.text),)
-
-    def _set_unknown_writer(self, record: AttemptRecord, *, is_running: bool) -> None:
-        record.forget_files()
-        for location in self.list_written_volumes(record.attempt.name):
-            location.volume.set_unknown_writer(record.attempt.container_id, is_running=is_running)
-
-    # The methods through which an attempt reaches its pod's volumes and logs.
+    # The methods through which an attempt reaches the shared runtime and the logs.
 
     def get_script_runner(self) -> ScriptRunner:
         return self._node.runtime.get_script_runner()
@@ -678,26 +547,6 @@ class PodRuntime:
         behavior = self._consult_behavior(name)
         answer = None if behavior is None else behavior.find_exec_answer(command)
         return None if answer is None else answer.exit_code
-
-    def find_writable_volume(self, name: str) -> VolumeLocation | None:
-        spec = self.pod["spec"]
-        # If this node does not run all of the pod's containers, give a new volume unknown contents instead of none. A
-        # script may rely on files that the skipped containers would have written.
-        has_others = len(spec["containers"]) > 1 or "initContainers" in spec
-        has_skipped_containers = has_others and not self._node.features.runs_all_containers
-        return locate_volume(
-            self.pod, name, self.record.volumes, self._node.runtime.volumes, starts_empty=not has_skipped_containers
-        )
-
-    def list_written_volumes(self, container: str) -> list[VolumeLocation]:
-        mounts = self.get_container_spec(container).get("volumeMounts") or ()
-        locations = (self.find_writable_volume(mount["name"]) for mount in mounts if not mount.get("readOnly"))
-        written = [location for location in locations if location is not None]
-        # Every container can also write to the pod's /dev/shm. That volume may not exist yet, because it is created
-        # only when a script first needs it.
-        if shared_memory := self.record.volumes.get(SHARED_MEMORY):
-            written.append(VolumeLocation(shared_memory))
-        return written
 
     def write_program_output(self, record: AttemptRecord, data: bytes, stream: Stream, time: float) -> None:
         if self._get_run(record).log is None:
@@ -723,20 +572,10 @@ class PodRuntime:
 
     def notify_files_changed(self) -> None:
         if self._limits_disk_usage is None:
-            self._limits_disk_usage = _limits_disk_usage(self.pod)
+            self._limits_disk_usage = limits_disk_usage(self.pod)
         outdated = [attempt.outdate_probes() for attempt in self.running.values()]
         if self._limits_disk_usage or any(outdated):
             self.wake()
-
-
-def _measure_disk_usage(record: AttemptRecord) -> int:
-    return min(record.log_bytes, MAX_LOG_FILE_BYTES) + (0 if record.shell is None else record.shell.root.used)
-
-
-def _limits_disk_usage(pod: JsonObject) -> bool:
-    if any(get_nested(volume, "emptyDir.sizeLimit") for volume in pod["spec"].get("volumes") or ()):
-        return True
-    return any("ephemeral-storage" in (get_nested(spec, "resources.limits") or ()) for spec, _ in iter_containers(pod))
 
 
 def _has_probes(pod: JsonObject) -> bool:

@@ -87,7 +87,7 @@ class ContainerVolumes:
         """Copy what scripts have written to the volumes. `is_local` says whether a container is a local program."""
         for mount in self._spec.get("volumeMounts") or ():
             name = mount["name"]
-            if location := self._owner.find_writable_volume(name):
+            if location := self._owner.volumes.find_writable(name):
                 if not location.volume.is_known and not self._workspace.has_volume(location.volume):
                     self._warn(f'its volume "{name}" may lack files, because the contents are unknown')
                 if self._is_read_only(mount) and not self._has_namespaces:
@@ -250,4 +250,4 @@ class ContainerVolumes:
             self._projections.append(_MountedProjection(name, mount_point, projection, files))
 
     def _warn(self, text: str) -> None:
-        self._owner.warn(format_message(self._spec["name"], text))
+        self._owner.notices.warn(format_message(self._spec["name"], text))

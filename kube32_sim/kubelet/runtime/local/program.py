@@ -196,7 +196,7 @@ class LocalProgram:
 
     def _report_limits(self) -> None:
         """Tell the user which probes are not sent, and which parts of its pod's view the program lacks."""
-        self._owner.report_network_probes(self._record)
+        self._owner.ports.report_probes(self._record)
         for subject in list_requests_to_node(self._owner.pod, self._spec):
             self._add_notice(
                 f"host of the {subject}",
@@ -365,10 +365,10 @@ class LocalProgram:
             remove_tree(self._directory)
 
     def _warn(self, text: str) -> None:
-        self._owner.warn(format_message(self._spec["name"], text))
+        self._owner.notices.warn(format_message(self._spec["name"], text))
 
     def _add_notice(self, subject: str, text: str, advice: str = "") -> None:
-        self._owner.add_notice(self._spec["name"], subject, Notice(text, advice))
+        self._owner.notices.add(self._spec["name"], subject, Notice(text, advice))
         if self._owner.record.new_notices:
             self._owner.wake()
 

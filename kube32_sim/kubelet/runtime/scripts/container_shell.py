@@ -74,7 +74,7 @@ class ContainerShell:
         projections = {}
         for mount in spec.get("volumeMounts") or ():
             name = mount["name"]
-            if (mount.get("subPath") or mount.get("subPathExpr")) and not self._owner.find_writable_volume(name):
+            if (mount.get("subPath") or mount.get("subPathExpr")) and not self._owner.volumes.find_writable(name):
                 projections[name] = await read_projection(self._data, self._owner, name, record.original_sources)
         return ShellInputs(environment, projections)
 
@@ -205,7 +205,7 @@ class ContainerShell:
         state = self._record.shell
         assert state is not None
         lazy = state.lazy_volumes[volume]
-        if self._owner.find_writable_volume(lazy.name) is not None:
+        if self._owner.volumes.find_writable(lazy.name) is not None:
             session.give_up(NotSimulated(f'it needs the host path of the volume "{lazy.name}", which is unknown'))
             return True
         try:
@@ -258,8 +258,7 @@ class ContainerShell:
         subject = f"background process of its {self._describe(scheduled)}"
         self._add_notice(subject, unsimulated.Notice(f"a {subject} is not run: {error}"))
         # The real process could write to any of the container's files.
-        for location in self._owner.list_written_volumes(self._record.attempt.name):
-            location.volume.forget()
+        self._owner.volumes.forget_written(self._record.attempt.name)
         self._record.forget_files()
 
     def _report_unseen_writes(self, scheduled: ScheduledSession) -> None:
@@ -285,7 +284,7 @@ class ContainerShell:
         # the same text as that Event.
         name = self._record.attempt.name
         if (name, subject) not in self._owner.record.notices:
-            self._owner.add_notice(name, subject, notice)
+            self._owner.notices.add(name, subject, notice)
             self._owner.wake()
 
     def _on_file_change(self) -> None:

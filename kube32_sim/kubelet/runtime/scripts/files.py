@@ -176,7 +176,7 @@ def _create_mount(
     started_at: float,
 ) -> Mount:
     name = entry["name"]
-    location = owner.find_writable_volume(name)
+    location = owner.volumes.find_writable(name)
     if location is None:
         volume = Volume(budget, created=started_at)
         # A mount with `subPath` never follows updates, so fill it now. Other mounts are filled whenever a script uses

@@ -105,7 +105,7 @@ class ShellProgram:
             return False
         # Mounting a writable volume creates its `subPath` directory and applies `fsGroup`, which other containers see.
         mounts = self._owner.get_container_spec(record.attempt.name).get("volumeMounts") or ()
-        return not any(self._owner.find_writable_volume(mount["name"]) for mount in mounts)
+        return not any(self._owner.volumes.find_writable(mount["name"]) for mount in mounts)
 
     def _defer(self, command: Sequence[str], until: float) -> None:
         """Postpone running a `sleep` until it ends at the Unix time `until`, or a signal or command reaches it.
@@ -200,5 +200,5 @@ class ShellProgram:
         if self._record.is_script_starting:
             self._record.is_script_starting = False
             if is_waiting and self._stand_in is None:
-                self._owner.report_network_probes(self._record)
+                self._owner.ports.report_probes(self._record)
             self._owner.wake()
