@@ -60,7 +60,7 @@ def _format_failure_timeline(options: ServeOptions, *, has_simulated_nodes: bool
     """Say when a failed node becomes NotReady, is tainted and loses its pods, and what else decides those times."""
     timeout, _ = options.node_timeouts
     lease = options.heartbeat.lease_seconds
-    is_timed_by_lease = not options.profile_choice.is_upstream
+    is_timed_by_lease = options.traits.times_nodes_by_lease
     not_ready = lease if is_timed_by_lease and has_simulated_nodes else timeout
     tainted = not_ready + options.taint_delay
     toleration = options.default_toleration_seconds

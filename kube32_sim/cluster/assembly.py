@@ -71,7 +71,7 @@ def build_components(
         has_local_kubelet=callbacks.has_local_kubelet,
         controllers=profile.controllers,
         own_managers=(CONTROLLER_MANAGER, KUBELET),
-        upstream=options.profile_choice.is_upstream,
+        traits=profile.traits,
     )
     api = build_in_process_api(
         options, profile, state, scheduler, extra_hooks=[external_kubelets, faked_statuses], runs_locally=runs_locally
@@ -115,7 +115,7 @@ def _build_runtime(
         fails_unsimulated=options.on_unsimulated == "fail",
     )
     runtime.follow_store(state.store)
-    runtime.endpoints = "computed" if profile.api.computed_endpoints else "stored"
+    runtime.endpoints = "computed" if profile.traits.computes_endpoints else "stored"
     runtime.skipped_programs = SkippedPrograms(state.store, build_rbac_authorizer)
     return runtime
 

@@ -16,7 +16,7 @@ from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.types import GroupResource
 from kube32_sim.apis.core.service_account_tokens import SigningKey
 from kube32_sim.client.runtime.controller import Controller
-from kube32_sim.options import PROFILES, OptionError, ServeOptions
+from kube32_sim.options import OptionError, ServeOptions, Traits
 from kube32_sim.storage.interface import Store
 
 if TYPE_CHECKING:
@@ -78,10 +78,10 @@ class ControllerDescriptor:
     """One row of the controller table.
 
     Attributes:
-        name: Name in `--controllers`, logs and metrics. Two rows may share a name if their profiles differ.
+        name: Name in `--controllers`, logs and metrics. Two rows may share a name if no cluster has both.
         create: Factory of the controller. None if another component does its work, and looks up whether it is enabled.
             Rows with the same factory share the controller of the first enabled one, which does the work of all.
-        profiles: The profiles that have this controller.
+        is_present: Returns whether a cluster with these traits has this controller.
         aliases: Further names, such as those of kube-controller-manager.
         service_account: The kube-system ServiceAccount that the controller writes as, which webhooks and policies can
             match. Without one, it writes as `system:kube-controller-manager`.
@@ -93,7 +93,7 @@ class ControllerDescriptor:
 
     name: str
     create: Callable[[ControllerContext], Controller] | None
-    profiles: tuple[str, ...] = PROFILES
+    is_present: Callable[[Traits], bool] = lambda traits: True
     aliases: tuple[str, ...] = ()
     service_account: str = ""
     triggers: Triggers = field(default_factory=dict)
@@ -122,9 +122,9 @@ class ControllerSelection(NamedTuple):
 
 
 def select_controllers(
-    selection: str, profile: str, table: Sequence[ControllerDescriptor], unsimulated: Sequence[UnsimulatedController]
+    selection: str, traits: Traits, table: Sequence[ControllerDescriptor], unsimulated: Sequence[UnsimulatedController]
 ) -> ControllerSelection:
-    """Return the controllers of a profile that a `--controllers` list enables.
+    """Return the controllers of a cluster that a `--controllers` list enables.
 
     As in kube-controller-manager, `*` enables all, `a` enables one and `-a` disables one. `none` disables all.
     `unsimulated` holds the controllers that have no row in `table`.
@@ -148,7 +148,7 @@ def select_controllers(
         Enabled.ALWAYS: True,
     }
     enabled: dict[str, ControllerDescriptor] = {}
-    rows = [row for row in table if profile in row.profiles]
+    rows = [row for row in table if row.is_present(traits)]
     for row in rows:
         by_default = defaults.get(row.enabled, row.enabled in enabled)
         if explicit.get(row.name, by_default):

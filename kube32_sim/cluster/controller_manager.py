@@ -157,7 +157,7 @@ class ControllerManager:
             node_timeouts=build_node_timeouts(
                 options, store, find_local_lease, external_heartbeats, get_api_outage_time
             ),
-            computed_resources=ComputedEndpoints.group_resources if profile.api.computed_endpoints else (),
+            computed_resources=ComputedEndpoints.group_resources if profile.traits.computes_endpoints else (),
             ca=ca,
             signing_key=key,
             authority=authority,
@@ -172,7 +172,7 @@ class ControllerManager:
             log.warning("--controllers enables %s, which the %s profile does not simulate", name, profile.name)
         # A list without `*`, such as `none`, omits the controller without asking for Endpoints to stop.
         disables_endpoints = "*" in options.controllers and "endpoints" not in profile.controllers
-        if profile.api.computed_endpoints and disables_endpoints:
+        if profile.traits.computes_endpoints and disables_endpoints:
             log.warning("--controllers disables endpoints, but the %s profile always computes Endpoints", profile.name)
 
         self._controllers: list[Controller] = []

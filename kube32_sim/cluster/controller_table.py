@@ -56,12 +56,31 @@ from kube32_sim.cluster.controller_descriptor import (
 )
 from kube32_sim.features.strict.surface import is_deleted_with_owner
 from kube32_sim.kubelet.runtime.usage import create_usage_reader, is_reporting_usage
+from kube32_sim.options import Traits
 from kube32_sim.storage.interface import Store
 
-KUBE32 = ("kube32",)
-UPSTREAM = ("kubernetes",)
 ATTACHABLE_SOURCES = tuple(f'"{source}":'.encode() for source in ("csi", *MIGRATED_SOURCES))
 EVENT_TTL_INTERVAL = 60.0  # seconds between checks for expired events
+
+
+def _is_kube32(traits: Traits) -> bool:
+    return traits.has_firmware
+
+
+def _is_kubernetes(traits: Traits) -> bool:
+    return not traits.has_firmware
+
+
+def _has_kube32_workloads(traits: Traits) -> bool:
+    return not traits.has_upstream_workloads
+
+
+def _has_upstream_workloads(traits: Traits) -> bool:
+    return traits.has_upstream_workloads
+
+
+def _evicts_for_any_taint(traits: Traits) -> bool:
+    return traits.evicts_for_any_taint
 
 
 def _get_scheduler(context: ControllerContext) -> Controller:
@@ -362,7 +381,7 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="disruption",
         create=_create_upstream_disruption,
-        profiles=UPSTREAM,
+        is_present=_has_upstream_workloads,
         aliases=("disruption-controller",),
         service_account="disruption-controller",
         triggers={BUDGETS: (), PODS: (b'"DisruptionTarget"',)},
@@ -371,7 +390,7 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="disruption",
         create=_create_kube32_disruption,
-        profiles=KUBE32,
+        is_present=_has_kube32_workloads,
         aliases=("disruption-controller",),
         service_account="disruption-controller",
         triggers={BUDGETS: ()},
@@ -399,7 +418,7 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="deployment",
         create=_create_kube32_deployment,
-        profiles=KUBE32,
+        is_present=_has_kube32_workloads,
         aliases=("deployment-controller",),
         service_account="deployment-controller",
         interval=lambda context: context.options.reconcile_interval,
@@ -407,7 +426,7 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="daemonset",
         create=_create_kube32_daemonset,
-        profiles=KUBE32,
+        is_present=_has_kube32_workloads,
         aliases=("daemonset-controller",),
         service_account="daemon-set-controller",
         interval=lambda context: context.options.reconcile_interval,
@@ -415,7 +434,7 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="job",
         create=_create_kube32_job,
-        profiles=KUBE32,
+        is_present=_has_kube32_workloads,
         aliases=("job-controller",),
         service_account="job-controller",
         interval=lambda context: context.options.reconcile_interval,
@@ -423,7 +442,7 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="node-lifecycle",
         create=_create_kube32_node_lifecycle,
-        profiles=KUBE32,
+        is_present=_is_kube32,
         aliases=("node-lifecycle-controller", "nodelifecycle"),
         service_account="node-controller",
         interval=lambda context: context.node_timeouts.interval,
@@ -431,42 +450,42 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="endpoints",
         create=None,  # the registry computes them when they are read, even if this row is disabled
-        profiles=KUBE32,
+        is_present=_is_kube32,
         aliases=("endpoints-controller", "endpoint"),
     ),
     # kube32's own kinds, and its Ingresses
     ControllerDescriptor(
         name="checkpoint",
         create=_create_checkpoint,
-        profiles=KUBE32,
+        is_present=_is_kube32,
         triggers={(KUBE32_GROUP, "checkpoints"): ()},
         enabled=Enabled.WITH_ANY_OTHER,
     ),
     ControllerDescriptor(
         name="device",
         create=_create_device,
-        profiles=KUBE32,
+        is_present=_is_kube32,
         triggers={(KUBE32_GROUP, "devices"): ()},
         enabled=Enabled.WITH_ANY_OTHER,
     ),
     ControllerDescriptor(
         name="device-discovery",
         create=_create_device_discovery,
-        profiles=KUBE32,
+        is_present=_is_kube32,
         triggers={NODES: (I2C_LABEL_PREFIX.encode(), I2C_DEVICES.encode()), (KUBE32_GROUP, "devices"): ()},
         enabled=Enabled.WITH_ANY_OTHER,
     ),
     ControllerDescriptor(
         name="firmware-rollout",
         create=_create_firmware_rollout,
-        profiles=KUBE32,
+        is_present=_is_kube32,
         triggers={(KUBE32_GROUP, "firmwarerollouts"): ()},
         enabled=Enabled.WITH_ANY_OTHER,
     ),
     ControllerDescriptor(
         name="ingress",
         create=_create_ingress,
-        profiles=KUBE32,
+        is_present=_is_kube32,
         triggers={INGRESSES: ()},
         enabled=Enabled.WITH_ANY_OTHER,
     ),
@@ -474,21 +493,21 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="deployment",
         create=_create_deployment,
-        profiles=UPSTREAM,
+        is_present=_has_upstream_workloads,
         aliases=("deployment-controller",),
         service_account="deployment-controller",
     ),
     ControllerDescriptor(
         name="replicaset",
         create=_create_replica_set,
-        profiles=UPSTREAM,
+        is_present=_has_upstream_workloads,
         aliases=("replicaset-controller",),
         service_account="replicaset-controller",
     ),
     ControllerDescriptor(
         name="replicationcontroller",
         create=_create_replication_manager,
-        profiles=UPSTREAM,
+        is_present=_is_kubernetes,
         aliases=("replicationcontroller-controller",),
         service_account="replication-controller",
         triggers={REPLICATION_CONTROLLERS: ()},
@@ -496,7 +515,7 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="statefulset",
         create=_create_stateful_set,
-        profiles=UPSTREAM,
+        is_present=_has_upstream_workloads,
         aliases=("statefulset-controller",),
         service_account="statefulset-controller",
         triggers={STATEFUL_SETS: ()},
@@ -504,7 +523,7 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="daemonset",
         create=_create_daemonset,
-        profiles=UPSTREAM,
+        is_present=_has_upstream_workloads,
         aliases=("daemonset-controller",),
         service_account="daemon-set-controller",
         triggers={DAEMONSETS: ()},
@@ -512,7 +531,7 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="job",
         create=_create_upstream_job,
-        profiles=UPSTREAM,
+        is_present=_has_upstream_workloads,
         aliases=("job-controller",),
         service_account="job-controller",
         triggers={JOBS: (), PODS: (b"/job-tracking",)},
@@ -520,7 +539,7 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="ttl-after-finished",
         create=_create_ttl_after_finished,
-        profiles=UPSTREAM,
+        is_present=_has_upstream_workloads,
         aliases=("ttl-after-finished-controller",),
         service_account="ttl-after-finished-controller",
         triggers={JOBS: (b'"ttlSecondsAfterFinished"',)},
@@ -528,7 +547,7 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="cronjob",
         create=_create_cron_job,
-        profiles=UPSTREAM,
+        is_present=_has_upstream_workloads,
         aliases=("cronjob-controller",),
         service_account="cronjob-controller",
         triggers={CRON_JOBS: ()},
@@ -536,7 +555,7 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="horizontalpodautoscaling",
         create=_create_autoscaler,
-        profiles=UPSTREAM,
+        is_present=_has_upstream_workloads,
         aliases=("horizontal-pod-autoscaler-controller",),
         service_account="horizontal-pod-autoscaler",
         triggers={AUTOSCALERS: ()},
@@ -545,7 +564,7 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="node-lifecycle",
         create=_create_node_monitor,
-        profiles=UPSTREAM,
+        is_present=_is_kubernetes,
         aliases=("node-lifecycle-controller", "nodelifecycle"),
         service_account="node-controller",
         interval=lambda context: context.node_timeouts.interval,
@@ -553,21 +572,21 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="node-taint",
         create=_create_node_taint,
-        profiles=UPSTREAM,
+        is_present=_is_kubernetes,
         service_account="node-controller",
         enabled="node-lifecycle",
     ),
     ControllerDescriptor(
         name="taint-eviction",
         create=_create_taint_eviction,
-        profiles=UPSTREAM,
+        is_present=_evicts_for_any_taint,
         aliases=("taint-eviction-controller",),
         service_account="node-controller",
     ),
     ControllerDescriptor(
         name="ttl",
         create=_create_node_ttl,
-        profiles=UPSTREAM,
+        is_present=_is_kubernetes,
         aliases=("ttl-controller",),
         service_account="ttl-controller",
         triggers={NODES: _needs_node_ttl},
@@ -576,7 +595,7 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="service-cidr",
         create=_create_service_cidr,
-        profiles=UPSTREAM,
+        is_present=_is_kubernetes,
         aliases=("service-cidr-controller",),
         service_account="service-cidrs-controller",
         triggers={SERVICE_CIDRS: _needs_service_cidr},
@@ -584,7 +603,7 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="endpoints",
         create=_create_endpoints,
-        profiles=UPSTREAM,
+        is_present=_is_kubernetes,
         aliases=("endpoints-controller", "endpoint"),
         service_account="endpoint-controller",
         triggers={SERVICES: ()},
@@ -592,7 +611,7 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="endpointslice",
         create=_create_endpoints,
-        profiles=UPSTREAM,
+        is_present=_is_kubernetes,
         aliases=("endpointslice-controller",),
         service_account="endpointslice-controller",
         triggers={SERVICES: ()},
@@ -600,7 +619,7 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="endpointslice-mirroring",
         create=_create_endpoints,
-        profiles=UPSTREAM,
+        is_present=_is_kubernetes,
         aliases=("endpointslice-mirroring-controller", "endpointslicemirroring"),
         service_account="endpointslicemirroring-controller",
         triggers={SERVICES: ()},
@@ -608,7 +627,7 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="service-lb",
         create=_create_load_balancer,
-        profiles=UPSTREAM,
+        is_present=_is_kubernetes,
         aliases=("service-lb-controller", "service"),
         service_account="service-controller",
         triggers={SERVICES: (b'"LoadBalancer"',)},
@@ -617,7 +636,7 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="persistentvolume-binder",
         create=_create_persistent_volume_binder,
-        profiles=UPSTREAM,
+        is_present=_is_kubernetes,
         aliases=("persistentvolume-binder-controller",),
         service_account="persistent-volume-binder",
         triggers={VOLUMES: (), CLAIMS: ()},
@@ -625,7 +644,7 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="attachdetach",
         create=_create_attach_detach,
-        profiles=UPSTREAM,
+        is_present=_is_kubernetes,
         aliases=("persistentvolume-attach-detach-controller",),
         service_account="attachdetach-controller",
         triggers={VOLUMES: ATTACHABLE_SOURCES, VOLUME_ATTACHMENTS: ()},
@@ -633,14 +652,14 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="csi-attacher",
         create=_create_csi_attacher,
-        profiles=UPSTREAM,
+        is_present=_is_kubernetes,
         triggers={VOLUME_ATTACHMENTS: ()},
         enabled="attachdetach",
     ),
     ControllerDescriptor(
         name="persistentvolume-expander",
         create=_create_volume_expander,
-        profiles=UPSTREAM,
+        is_present=_is_kubernetes,
         aliases=("persistentvolume-expander-controller",),
         service_account="expand-controller",
         triggers={STORAGE_CLASSES: (b'"allowVolumeExpansion":true',)},
@@ -648,14 +667,14 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="csi-resizer",
         create=_create_csi_resizer,
-        profiles=UPSTREAM,
+        is_present=_is_kubernetes,
         triggers={STORAGE_CLASSES: (b'"allowVolumeExpansion":true',)},
         enabled="persistentvolume-expander",
     ),
     ControllerDescriptor(
         name="ephemeral-volume",
         create=_create_ephemeral_volume,
-        profiles=UPSTREAM,
+        is_present=_is_kubernetes,
         aliases=("ephemeral-volume-controller",),
         service_account="ephemeral-volume-controller",
         triggers={PODS: (b'"ephemeral":',)},
@@ -688,7 +707,7 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="csrapproving",
         create=_create_csr_approver,
-        profiles=UPSTREAM,
+        is_present=_is_kubernetes,
         aliases=("certificatesigningrequest-approving-controller",),
         service_account="certificate-controller",
         triggers={SIGNING_REQUESTS: ()},
@@ -696,7 +715,7 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="csrsigning",
         create=_create_csr_signer,
-        profiles=UPSTREAM,
+        is_present=_is_kubernetes,
         aliases=("certificatesigningrequest-signing-controller",),
         service_account="certificate-controller",
         triggers={SIGNING_REQUESTS: ()},
@@ -704,7 +723,7 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="csrcleaner",
         create=_create_csr_cleaner,
-        profiles=UPSTREAM,
+        is_present=_is_kubernetes,
         aliases=("certificatesigningrequest-cleaner-controller",),
         service_account="certificate-controller",
         triggers={SIGNING_REQUESTS: ()},
@@ -721,14 +740,14 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="root-ca-cert-publisher",
         create=_create_root_ca_publisher,
-        profiles=UPSTREAM,
+        is_present=_is_kubernetes,
         aliases=("root-ca-certificate-publisher-controller",),
         service_account="root-ca-cert-publisher",
     ),
     ControllerDescriptor(
         name="assumed-secrets",
         create=_create_assumed_secrets,
-        profiles=UPSTREAM,
+        is_present=_is_kubernetes,
         service_account="service-account-controller",
         triggers={
             ROLES: (b'"secrets"', b'"*"'),
@@ -739,7 +758,7 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="metrics-apiservice",
         create=_create_metrics_api_service,
-        profiles=UPSTREAM,
+        is_present=_is_kubernetes,
         service_account="horizontal-pod-autoscaler",
         triggers={API_SERVICES: (b'"metrics.k8s.io"',)},
         enabled="horizontalpodautoscaling",
@@ -761,7 +780,7 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="legacy-service-account-token-cleaner",
         create=_create_legacy_token_cleaner,
-        profiles=UPSTREAM,
+        is_present=_is_kubernetes,
         aliases=("legacy-serviceaccount-token-cleaner-controller",),
         service_account="legacy-service-account-token-cleaner",
         triggers={SERVICE_ACCOUNTS: (b'"secrets":',)},
@@ -776,7 +795,7 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="namespace",
         create=lambda context: NamespaceController(context.store, context.table, context.computed_resources),
-        profiles=KUBE32,
+        is_present=_is_kube32,
         aliases=("namespace-controller",),
         service_account="namespace-controller",
     ),
@@ -785,7 +804,7 @@ CONTROLLERS = (
         create=lambda context: NamespaceController(
             context.store, context.table, context.computed_resources, pods_first=True
         ),
-        profiles=UPSTREAM,
+        is_present=_is_kubernetes,
         aliases=("namespace-controller",),
         service_account="namespace-controller",
     ),

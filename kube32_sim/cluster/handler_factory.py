@@ -84,7 +84,7 @@ def build_handlers(
         metrics=metrics.render_text,
         ready=callbacks.is_ready,
         definitions=partial(get_crd_loaders, state.store),
-        computed=COMPUTED_RESOURCES if profile.api.computed_endpoints else (),
+        computed=COMPUTED_RESOURCES if profile.traits.computes_endpoints else (),
         health_error=lambda: state.store.health_error,
         liveness_error=lambda: state.store.connection_error,
         has_crashed=lambda: state.clock.crashes.has_crashed,
@@ -195,7 +195,7 @@ def _build_authenticator(
         now=registry.clock.now,
         cluster=registry.lookup,
         key=credentials.key,
-        label_secret=partial(_label_secret, client, registry.clock) if options.profile_choice.is_upstream else None,
+        label_secret=None if options.traits.has_firmware else partial(_label_secret, client, registry.clock),
     )
     requests_certificates = credentials.context is not None and credentials.context.verify_mode != ssl.CERT_NONE
     return Authenticator(

@@ -72,7 +72,7 @@ def build_in_process_api(
     if isinstance(scheduler, KestrelScheduler):
         from kube32_sim.features.boards.kestrel_warnings import KestrelWarningHook
 
-        extra_hooks = [KestrelWarningHook(scheduler.cache, upstream=options.profile_choice.is_upstream), *extra_hooks]
+        extra_hooks = [KestrelWarningHook(scheduler.cache, profile.traits), *extra_hooks]
     registry = build_registry(
         options=options,
         profile=profile,

@@ -259,7 +259,7 @@ class _ScopedControllerManager(ControllerManager):
                 continue
             if row.name == "horizontalpodautoscaling":
                 yield replace(row, create=_create_autoscaler)
-            elif row.name == "daemonset" and profile.replica_sets and not self._binds_daemon_pods:
+            elif row.name == "daemonset" and profile.traits.has_upstream_workloads and not self._binds_daemon_pods:
                 yield replace(row, create=_create_daemon_set_controller)
             else:
                 yield row

@@ -15,11 +15,14 @@ from kube32_sim.cluster.controller_table import CONTROLLERS, UNSIMULATED_CONTROL
 from kube32_sim.kubelet.node_types import NodeType, get_builtin_node_types, load_node_types
 from kube32_sim.options import (
     DEFAULT_KUBELET_RULES,
+    KUBE32_TRAITS,
     KUBELET_RULES_BY_PROFILE,
+    KUBERNETES_TRAITS,
     Firmware,
     KubeletRules,
     OptionError,
     ServeOptions,
+    Traits,
     get_firmware,
 )
 from kube32_sim.options.admission import DEFAULT_PLUGINS
@@ -34,7 +37,6 @@ class ApiRules:
         lenient: Accept requests that kube32's kubelet and client send but that Kubernetes would reject.
         board_annotations: Validate the annotations that assign GPIO pins to hardware buses or hold a Wasm module.
         kube32_group: Serve `kube32.io`, store inline modules by digest, and move evicted Wasm pods.
-        computed_endpoints: Compute Endpoints and EndpointSlices when they are read or watched.
         quota_in_admission: Admission reads and increases the usage in a ResourceQuota's status.
         cascade_by_default: A deletion without a propagation policy deletes the dependents of every kind, even a Job.
         extra_namespaces: Initial namespaces in addition to upstream's.
@@ -49,7 +51,6 @@ class ApiRules:
 
     lenient: bool
     board_annotations: bool
-    computed_endpoints: bool
     quota_in_admission: bool
     cascade_by_default: bool = False
     extra_namespaces: tuple[str, ...] = ()
@@ -71,18 +72,17 @@ class Profile:
         scheduler: Name of the algorithm, as in `--scheduler-profile`.
         load_node_types: Returns the node types by name. Deferred, so that a cluster without nodes starts faster.
         admission_plugins: The names of the enabled admission plugins.
-        replica_sets: Deployments own their pods through ReplicaSets.
         controllers: The enabled controllers by name, in start order.
         unavailable_controllers: Names that `--controllers` enables, but that this profile has no controller for.
     """
 
     name: str
+    traits: Traits
     api: ApiRules
     scheduler: str
     load_node_types: Callable[[], Mapping[str, NodeType]]
     kubelet: KubeletRules = DEFAULT_KUBELET_RULES
     admission_plugins: frozenset[str] = frozenset(DEFAULT_PLUGINS)
-    replica_sets: bool = False
     controllers: Mapping[str, ControllerDescriptor] = field(default_factory=dict)
     unavailable_controllers: tuple[str, ...] = ()
 
@@ -99,11 +99,11 @@ class Profile:
 
 KUBE32 = Profile(
     name="kube32",
+    traits=KUBE32_TRAITS,
     api=ApiRules(
         cascade_by_default=True,
         warn_about_boards=True,
         extra_namespaces=(KUBE32_NAMESPACE,),
-        computed_endpoints=True,
         quota_in_admission=False,
         lenient=True,
         board_annotations=True,
@@ -116,18 +116,17 @@ KUBE32 = Profile(
 
 KUBERNETES = Profile(
     name="kubernetes",
+    traits=KUBERNETES_TRAITS,
     api=ApiRules(
         skip_simulated_webhooks=True,
         system_config_maps=True,
         token_volumes=True,
         plain_errors=True,
         etcd_history=True,
-        computed_endpoints=False,
         quota_in_admission=True,
         lenient=False,
         board_annotations=False,
     ),
-    replica_sets=True,
     scheduler="kubernetes",
     kubelet=KUBELET_RULES_BY_PROFILE["kubernetes"],
     load_node_types=get_builtin_node_types,
@@ -141,8 +140,9 @@ def resolve_profile(options: ServeOptions) -> Profile:
         OptionError: `--controllers` or `--scheduler-config` is invalid, or an option needs a disabled scheduler.
     """
     choice = options.profile_choice
-    base = KUBERNETES if choice.is_upstream else KUBE32
-    selection = select_controllers(options.controllers, base.name, CONTROLLERS, UNSIMULATED_CONTROLLERS)
+    traits = options.traits
+    base = KUBE32 if traits.has_firmware else KUBERNETES
+    selection = select_controllers(options.controllers, traits, CONTROLLERS, UNSIMULATED_CONTROLLERS)
     controllers = {row.name: row for row in selection.enabled}
     if options.scheduler_config is not None:
         if "scheduler" not in controllers:
@@ -159,6 +159,7 @@ def resolve_profile(options: ServeOptions) -> Profile:
         controllers.pop("serviceaccount-token", None)
     profile = replace(
         base,
+        traits=traits,
         controllers=controllers,
         unavailable_controllers=selection.unavailable,
         scheduler=choice.scheduler,
@@ -176,7 +177,7 @@ def resolve_profile(options: ServeOptions) -> Profile:
         plugins -= {"ServiceAccount"}
         profile = replace(profile, api=replace(profile.api, system_config_maps=False))
     profile = replace(profile, admission_plugins=(plugins | options.enabled_plugins) - options.disabled_plugins)
-    if choice.is_upstream and choice.overrides_scheduler:
+    if base is KUBERNETES and choice.overrides_scheduler:
         # The other schedulers bind pods that the upstream kubelet would reject.
         profile = replace(profile, kubelet=profile.kubelet._replace(checks_placement=False))
     if "ttl" in controllers:

@@ -104,7 +104,7 @@ def build_registry(
         pod_binding=pod_binding,
         computed=(
             ComputedEndpoints(store, broadcasters, clock, ids, uses_pod_port=uses_pod_port)
-            if api.computed_endpoints
+            if profile.traits.computes_endpoints
             else None
         ),
         service_allocation=None if api.strict else _build_service_allocation(options, store, clock, ids),

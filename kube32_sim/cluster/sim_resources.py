@@ -71,13 +71,13 @@ class SimResources:
         return SnapshotResource(
             self.api.registry,
             self.callbacks.run_exclusive,
-            computed=COMPUTED_RESOURCES if self.profile.api.computed_endpoints else (),
+            computed=COMPUTED_RESOURCES if self.profile.traits.computes_endpoints else (),
             simulated_nodes=[name for name, _ in self.options.boards],
             max_bytes=self.options.limits.max_object_bytes,
             profile=self.options.profile_choice,
             firmware=self.profile.firmware.name,
             fleet_nodes=self.callbacks.list_fleet_names(),
-            keep_replica_sets=self.profile.replica_sets,
+            traits=self.profile.traits,
         )
 
     @cached_property

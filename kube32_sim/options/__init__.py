@@ -33,6 +33,7 @@ from kube32_sim.options.nodes import (
 from kube32_sim.options.parsers import StoreConfig, WebhookRoutes, parse_store_url, parse_webhook_routes
 from kube32_sim.options.profiles import SCHEDULER_PROFILES
 from kube32_sim.options.serve import KUBECONFIG, SERVE_OPTIONS, OptionKeywords, ServeOptions
+from kube32_sim.options.traits import KUBE32_TRAITS, KUBERNETES_TRAITS, Traits
 
 __all__ = [
     "BASELINE",
@@ -43,8 +44,10 @@ __all__ = [
     "DEFAULT_PROFILE",
     "ELECTION_JITTER",
     "FIRMWARES",
+    "KUBE32_TRAITS",
     "KUBECONFIG",
     "KUBELET_RULES_BY_PROFILE",
+    "KUBERNETES_TRAITS",
     "LINUX",
     "MAX_BOARDS",
     "MAX_LINUX_NODES",
@@ -65,6 +68,7 @@ __all__ = [
     "OptionKeywords",
     "ServeOptions",
     "StoreConfig",
+    "Traits",
     "WebhookRoutes",
     "format_choices",
     "format_flag_name",

@@ -3,6 +3,8 @@
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
+from kube32_sim.options.traits import KUBE32_TRAITS, Traits
+
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Firmware:
@@ -11,6 +13,7 @@ class Firmware:
     Attributes:
         name: The value of `--firmware`.
         version: The version that simulated boards report until they are updated.
+        traits: What its control plane has.
         default_memory: What the scheduler counts for a pod that declares no memory.
         max_pods: The number of unfinished pods that a board accepts, or None if there is no limit.
         has_constant_memory: Allocatable memory and PSRAM do not depend on the pods, so the scheduler subtracts every
@@ -24,6 +27,7 @@ class Firmware:
     name: str
     version: str
     default_memory: int
+    traits: Traits = KUBE32_TRAITS
     max_pods: int | None = None
     has_constant_memory: bool = False
     sets_overhead: bool = False

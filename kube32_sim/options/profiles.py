@@ -3,6 +3,8 @@
 from typing import Literal, NamedTuple, cast, get_args
 
 from kube32_sim.options.errors import CommandError
+from kube32_sim.options.firmware import Firmware
+from kube32_sim.options.traits import KUBERNETES_TRAITS, Traits
 
 ProfileName = Literal["kube32", "kestrel", "kubernetes"]
 SchedulerName = Literal["kube32", "kestrel", "kubernetes"]
@@ -30,6 +32,10 @@ class ProfileChoice(NamedTuple):
     def name(self) -> ProfileName:
         """The value of `--profile` that selects this system and, if there is such a value, this scheduler too."""
         return "kestrel" if self == _CHOICES["kestrel"] else self.system
+
+    def get_traits(self, firmware: Firmware) -> Traits:
+        """Return what a cluster of this system has. Kubernetes has no firmware, so that matters only for kube32."""
+        return KUBERNETES_TRAITS if self.system == "kubernetes" else firmware.traits
 
 
 _CHOICES = {

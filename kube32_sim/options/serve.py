@@ -13,7 +13,7 @@ from kube32_sim.apimachinery.util.hosts import is_loopback
 from kube32_sim.options.admission import parse_admission_plugins
 from kube32_sim.options.declaration import Option, OptionSet, Section, get_options
 from kube32_sim.options.errors import OptionError, format_choices, format_invalid_value
-from kube32_sim.options.firmware import FIRMWARES
+from kube32_sim.options.firmware import FIRMWARES, get_firmware
 from kube32_sim.options.groups import (
     DEFAULT_ELECTION,
     DEFAULT_LIMITS,
@@ -51,6 +51,7 @@ from kube32_sim.options.parsers import (
     parse_webhook_routes,
 )
 from kube32_sim.options.profiles import SCHEDULER_PROFILES, ProfileChoice, ProfileName, SchedulerName, choose_profile
+from kube32_sim.options.traits import Traits
 from kube32_sim.options.values import (
     Boolean,
     Choice,
@@ -472,6 +473,11 @@ class ServeOptions(OptionSet):
         return choose_profile(self.profile, "kubernetes" if self.scheduler_config else self.scheduler_profile)
 
     @property
+    def traits(self) -> Traits:
+        """What the cluster has, given its profile and its firmware."""
+        return self.profile_choice.get_traits(get_firmware(self.firmware))
+
+    @property
     def clock_mode(self) -> str:
         """The clock that `clock` selects, or else the default for the store."""
         return self.clock or ("real" if self.store_config.kind == "etcd" else "ticking")
@@ -481,15 +487,15 @@ class ServeOptions(OptionSet):
         """The heartbeat timing. An unset Lease duration or renewal interval is derived from the other."""
         lease = self.node_lease_duration_seconds
         renew = self.lease_interval
-        is_upstream = self.profile_choice.is_upstream
-        if lease is None and renew is None and not is_upstream and self.not_ready_timeout is not None:
+        is_timed_by_lease = self.traits.times_nodes_by_lease
+        if lease is None and renew is None and is_timed_by_lease and self.not_ready_timeout is not None:
             # kube32 times a node by its Lease, so the flag would otherwise have no effect on simulated nodes.
             lease = min(max(1, math.ceil(self.not_ready_timeout)), 2**31 - 1)
             renew = min(lease, 15) / RENEWALS_PER_LEASE
         elif lease is None:
-            shortest = 40 if is_upstream else 15
+            shortest = 15 if is_timed_by_lease else 40
             lease = max(shortest, math.ceil(RENEWALS_PER_LEASE * (renew or 0)))
-        if renew is None and is_upstream:
+        if renew is None and not is_timed_by_lease:
             # Renew more often if a short --not-ready-timeout would otherwise mark healthy nodes Unknown.
             renew = max(0.01, min(lease / 4, (self.not_ready_timeout or math.inf) / 5))
         elif renew is None:
@@ -501,13 +507,13 @@ class ServeOptions(OptionSet):
     @property
     def node_timeouts(self) -> tuple[float, float]:
         """The (not-ready, eviction) timeouts in seconds. An unset option gets the profile's default."""
-        is_upstream = self.profile_choice.is_upstream
+        is_timed_by_lease = self.traits.times_nodes_by_lease
         not_ready = self.not_ready_timeout
         if not_ready is None:
-            not_ready = 1.25 * self.heartbeat.lease_seconds if is_upstream else 15.0
+            not_ready = 15.0 if is_timed_by_lease else 1.25 * self.heartbeat.lease_seconds
         eviction = self.eviction_timeout
         if eviction is None:
-            eviction = 0.0 if is_upstream else 30.0  # Upstream taints a node as soon as it is not ready.
+            eviction = 30.0 if is_timed_by_lease else 0.0  # Upstream taints a node as soon as it is not ready.
         return not_ready, eviction
 
     @property
@@ -681,11 +687,11 @@ def _check_profiles(options: ServeOptions) -> None:
         raise OptionError(
             f"--scheduler-config requires --scheduler-profile kubernetes, not {options.scheduler_profile}"
         )
-    if options.strict and options.profile_choice.is_upstream:
+    if options.strict and not options.traits.has_firmware:
         raise OptionError("--strict enforces kube32's limits and cannot be used with --profile kubernetes")
-    if options.firmware and options.profile_choice.is_upstream:
+    if options.firmware and not options.traits.has_firmware:
         raise OptionError("--firmware selects a version of kube32 and cannot be used with --profile kubernetes")
-    if options.storage_provisioners and not options.profile_choice.is_upstream:
+    if options.storage_provisioners and not options.traits.has_persistent_volumes:
         raise OptionError("--storage-provisioner requires --profile kubernetes, because kube32 provisions no volumes")
 
 

@@ -126,8 +126,8 @@ class IneffectiveCalls:
             return self._describe_unknown_namespace(namespace)
         resource_type, _, name = target
         resources = [resource_type.group_resource]
-        is_upstream = self._engine.options.profile_choice.is_upstream
-        if resource_type.group_resource in (ENDPOINTS, ENDPOINT_SLICES) and not is_upstream:
+        computes_endpoints = self._engine.profile.traits.computes_endpoints
+        if resource_type.group_resource in (ENDPOINTS, ENDPOINT_SLICES) and computes_endpoints:
             # These are named after their Service, and reach the store only when somebody reads them.
             resources.append(SERVICES)
         seen_in = {found for resource in resources for found in names.find_namespaces(resource, name)}

@@ -9,6 +9,7 @@ from kube32_sim.apis.core.pod.state import is_finished, is_terminating, list_run
 from kube32_sim.apis.sim.annotations import get_preemption
 from kube32_sim.client import JOBS, PODS
 from kube32_sim.client.references import Reference
+from kube32_sim.options import Traits
 from kube32_sim.storage.interface import Store
 
 # The wait conditions whose result is fixed once an object has finished. A function may depend on anything.
@@ -21,17 +22,17 @@ _OWNERS_WITH_NEW_NAMES = ("CronJob", "DaemonSet", "Deployment", "Job", "ReplicaS
 
 
 def find_final_outcome(
-    store: Store, target: Reference, obj: JsonObject, condition: str | None, *, upstream: bool
+    store: Store, target: Reference, obj: JsonObject, condition: str | None, *, traits: Traits
 ) -> str:
     """Return an outcome such as `Complete` if the cluster itself will never change a condition's result, or else "".
 
     Without a `condition`, return the outcome of any object that has finished for good.
     """
     if target.resource == JOBS:
-        fixed = _FIXED_UPSTREAM_JOB_CONDITIONS if upstream else _FIXED_JOB_CONDITIONS
+        fixed = _FIXED_UPSTREAM_JOB_CONDITIONS if traits.has_upstream_workloads else _FIXED_JOB_CONDITIONS
         true = [entry["type"] for entry in get_conditions(obj) if entry.get("status") == "True"]
         outcome = next((name for name in ("Complete", "Failed") if name in true), "")
-    elif target.resource == PODS and _has_stopped(obj) and (upstream or not _may_be_rescheduled(store, obj)):
+    elif target.resource == PODS and _has_stopped(obj) and not _may_be_rescheduled(store, obj, traits):
         fixed = _FIXED_POD_CONDITIONS
         outcome = obj["status"]["phase"]
     else:
@@ -55,6 +56,8 @@ def _has_stopped(pod: JsonObject) -> bool:
     return is_finished(pod) and not list_running_containers(pod)
 
 
-def _may_be_rescheduled(store: Store, pod: JsonObject) -> bool:
+def _may_be_rescheduled(store: Store, pod: JsonObject, traits: Traits) -> bool:
     """Return whether kube32 may start a finished pod again: its node is gone, or it may have failed during a move."""
+    if not traits.unbinds_lost_pods:
+        return False
     return store.get(NODES, pod["spec"].get("nodeName", "")) is None or any(store.list_unordered(CHECKPOINTS))

@@ -172,7 +172,7 @@ class ConditionWaiter:
         uid: str = "",
     ) -> None:
         self._engine = engine
-        self._is_upstream = engine.options.profile_choice.is_upstream
+        self._traits = engine.profile.traits
         self._target = target
         self._condition = parse_condition(condition, is_for_type=not target.name)
         self._client = engine.client
@@ -320,7 +320,7 @@ class ConditionWaiter:
     def _describe_final_outcome(self, objects: list[JsonObject], condition: str | None) -> str:
         store = self._engine.registry.store
         for obj in objects:
-            outcome = find_final_outcome(store, self._target, obj, condition, upstream=self._is_upstream)
+            outcome = find_final_outcome(store, self._target, obj, condition, traits=self._traits)
             if outcome and not self._condition.is_met(obj):
                 return f"{self._target.resource_type.singular}/{obj['metadata']['name']} has finished as {outcome}"
         return ""
@@ -368,7 +368,7 @@ class ConditionWaiter:
             for obj in waiting:
                 yield from describe_missing_controller(engine.registry, resource_type.group_resource, obj)
                 if self._target.resource == NODES:
-                    yield from describe_missing_ready_report(obj, forecast, upstream=self._is_upstream)
+                    yield from describe_missing_ready_report(obj, forecast, traits=self._traits)
         if forecast:
             nodes = [node.get_object() for node in map(self._find_node, waiting) if node]
             yield from forecast.explain_failures(nodes or forecast.list_nodes_of(pods), commands)
@@ -441,7 +441,7 @@ class ConditionWaiter:
                 pods,
                 nodes,
                 commands=self._engine.address.build_commands(),
-                upstream=self._is_upstream,
+                traits=self._traits,
             )
             lines += format_section("problems", problems)
         lines += format_pod_problems(self._engine.registry, self._engine.runtime, pods)

@@ -13,7 +13,7 @@ from kube32_sim.apis.kube32.memory import WASM_PAGE, read_linear_memory, read_ov
 from kube32_sim.kubelet.node.objects import format_amount
 from kube32_sim.kubelet.node_types import detect_node_type
 from kube32_sim.kubelet.state.rejection import INSUFFICIENT_MEMORY
-from kube32_sim.options import BASELINE, Firmware
+from kube32_sim.options import BASELINE, Firmware, Traits
 from kube32_sim.scheduler.cache import ResourceModel, get_scheduled_condition
 from kube32_sim.scheduler.kube32.model import compute_pod_request, index_amounts_by_name, read_node
 from kube32_sim.storage.interface import Store
@@ -29,13 +29,13 @@ def explain_oversized_pod(
     spec: JsonObject,
     firmware: Firmware = BASELINE,
     *,
-    upstream: bool,
+    traits: Traits,
     scheduler: str | None,
 ) -> str:
     """Return a hint if a pod needs more of a resource than any board has when it is empty, and otherwise "".
 
     There is no hint unless the cluster has nodes and all of them are boards. `nodes` are the cluster's nodes, or
-    the store that holds them. With `upstream`, the cluster already simulates Kubernetes.
+    the store that holds them.
     """
     requests = index_amounts_by_name(compute_pod_request(spec, firmware=firmware).amounts)
     # The scheduler ignores a limit next to a request, but the board then allocates the whole limit.
@@ -61,7 +61,7 @@ def explain_oversized_pod(
     if name == "memory" and overhead:
         size = f"{format_amount(name, amount - overhead)} plus {format_amount(name, overhead)} of overhead"
     remedy = f"for Linux nodes, start the simulator with {get_linux_option(scheduler)}"
-    if upstream or overhead or uses_hardware(spec):
+    if not traits.has_firmware or overhead or uses_hardware(spec):
         remedy = "ask for less, or add a larger board with --nodes or --board-file"
     return (
         f"the nodes are ESP32 microcontrollers, and the {name} {field} of {size} "
@@ -74,7 +74,7 @@ def collect_hints(
     pods: Iterable[JsonObject],
     firmware: Firmware = BASELINE,
     *,
-    upstream: bool,
+    traits: Traits,
     scheduler: str | None,
 ) -> list[str]:
     """Return the distinct hints of `explain_oversized_pod` for those pods that are neither ready nor complete."""
@@ -87,7 +87,7 @@ def collect_hints(
         for pod in stuck
     }
     hints = (
-        explain_oversized_pod(nodes, spec, firmware, upstream=upstream, scheduler=scheduler) for spec in specs.values()
+        explain_oversized_pod(nodes, spec, firmware, traits=traits, scheduler=scheduler) for spec in specs.values()
     )
     return list(dict.fromkeys(filter(None, hints)))
 

@@ -11,6 +11,7 @@ from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apiserver.admission.plugins.pod_security import POD_TEMPLATE_PATHS
 from kube32_sim.apiserver.registry.write import KindHook, Write
 from kube32_sim.features.boards.pod_warnings import has_workload_owner
+from kube32_sim.options import Traits
 from kube32_sim.scheduler.cache import SchedulerCache
 from kube32_sim.scheduler.kestrel.model import MODEL
 from kube32_sim.scheduler.kestrel.refusals import list_daemon_refusals, list_refusals
@@ -24,15 +25,16 @@ _UPSTREAM_SOURCES = frozenset((PODS, *POD_TEMPLATE_PATHS)) - {DAEMONSETS, ("", "
 class KestrelWarningHook(KindHook):
     """Hook that adds the warnings of `describe_pods` to a new pod or pod template.
 
-    `cache` is the scheduler's. `upstream` says whether Kubernetes's controllers run, instead of kube32's.
+    `cache` is the scheduler's.
     """
 
-    def __init__(self, cache: SchedulerCache, *, upstream: bool) -> None:
+    def __init__(self, cache: SchedulerCache, traits: Traits) -> None:
         self._cache = cache
-        self._is_upstream = upstream
+        self._traits = traits
+        self._sources = _UPSTREAM_SOURCES if traits.has_upstream_workloads else _KUBE32_SOURCES
 
     def applies_to(self, resource_type: ResourceType) -> bool:
-        return resource_type.group_resource in (_UPSTREAM_SOURCES if self._is_upstream else _KUBE32_SOURCES)
+        return resource_type.group_resource in self._sources
 
     async def commit(self, write: Write) -> None:
         resource = write.request.resource_type.group_resource
@@ -42,12 +44,12 @@ class KestrelWarningHook(KindHook):
             return  # The workload's author has already been warned.
         path = ".".join(POD_TEMPLATE_PATHS.get(resource, ()))
         if write.old is None or (path and get_nested(write.obj, path) != get_nested(write.old, path)):
-            write.warnings += describe_pods(self._cache, resource, write.obj, upstream=self._is_upstream)
+            write.warnings += describe_pods(self._cache, resource, write.obj, self._traits)
 
 
-def describe_pods(cache: SchedulerCache, resource: GroupResource, obj: JsonObject, *, upstream: bool) -> list[str]:
+def describe_pods(cache: SchedulerCache, resource: GroupResource, obj: JsonObject, traits: Traits) -> list[str]:
     """Return the warnings about a stored pod or workload: one for each kind of refusal, and one for all preferences."""
-    source = _read_pod_source(resource, obj, upstream=upstream)
+    source = _read_pod_source(resource, obj, traits)
     if source.pod["spec"].get("nodeName"):
         return []
     requirements = MODEL.read_pod(source.pod, None)
@@ -85,14 +87,14 @@ class _PodSource(NamedTuple):
         return self.claim_paths.get(field, self.template_path + field)
 
 
-def _read_pod_source(resource: GroupResource, obj: JsonObject, *, upstream: bool) -> _PodSource:
+def _read_pod_source(resource: GroupResource, obj: JsonObject, traits: Traits) -> _PodSource:
     path = ".".join(POD_TEMPLATE_PATHS.get(resource, ()))
     template = get_nested(obj, path) if path else obj
     # The scheduler sees a pod only after its gates are removed.
     spec = {**template["spec"], "schedulingGates": None}
     if path:
         spec["priority"] = 0  # Admission resolves a priorityClassName only when it creates a pod.
-    if resource in (DAEMONSETS, JOBS) and not upstream:
+    if resource in (DAEMONSETS, JOBS) and not traits.has_upstream_workloads:
         spec["nodeName"] = None  # kube32's controllers drop it.
     claim_paths = {}
     for index, _ in enumerate(obj["spec"].get("volumeClaimTemplates") or ()):

@@ -69,7 +69,8 @@ class PodWarningHook(KindHook):
 
     def _check_pod(self, pod: JsonObject, write: Write) -> Iterator[str]:
         spec = pod["spec"]
-        if hint := explain_oversized_pod(self._store, spec, self._firmware, upstream=False, scheduler=self._scheduler):
+        traits = self._firmware.traits
+        if hint := explain_oversized_pod(self._store, spec, self._firmware, traits=traits, scheduler=self._scheduler):
             yield hint
         if problem := self._check_module(pod, write):
             yield problem

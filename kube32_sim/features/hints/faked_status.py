@@ -18,6 +18,7 @@ from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apis.sim.annotations import TAKEN_OVER, get_node_fault
 from kube32_sim.apiserver.registry.write import KindHook, Write
 from kube32_sim.features.hints.cluster_address import ClusterAddress
+from kube32_sim.options import Traits
 from kube32_sim.storage.interface import Store
 
 _CONTROLLERS = {DEPLOYMENTS: "deployment", DAEMONSETS: "daemonset", JOBS: "job"}
@@ -45,7 +46,6 @@ class FakedStatusHook(KindHook):
     Args:
         controllers: The names of the enabled controllers.
         own_managers: The field managers of our controllers and kubelets, including those of `kube32-sim kubelet`.
-        upstream: Whether the controllers are those of Kubernetes instead of kube32's.
     """
 
     def __init__(
@@ -56,14 +56,14 @@ class FakedStatusHook(KindHook):
         has_local_kubelet: Callable[[str], bool],
         controllers: Container[str],
         own_managers: Container[str],
-        upstream: bool,
+        traits: Traits,
     ) -> None:
         self._store = store
         self._address = address
         self._has_local_kubelet = has_local_kubelet
         self._controllers = controllers
         self._own_managers = own_managers
-        self._upstream = upstream
+        self._has_upstream_workloads = traits.has_upstream_workloads
 
     def applies_to(self, resource_type: ResourceType) -> bool:
         resource = resource_type.group_resource
@@ -140,7 +140,7 @@ class FakedStatusHook(KindHook):
 
     def _is_recomputed(self, condition: str, deployment: JsonObject) -> bool:
         """Return whether the controller of a Deployment ignores the stored value of one of its conditions."""
-        if not self._upstream or condition == "Available":  # kube32's controller replaces the whole list.
+        if not self._has_upstream_workloads or condition == "Available":  # kube32's own replaces the whole list.
             return True
         spec = deployment["spec"]
         # During a rollout, Kubernetes keeps the Progressing condition until the rollout makes progress.
@@ -150,7 +150,8 @@ class FakedStatusHook(KindHook):
     def _list_recomputed_job_counts(self, old: JsonObject, new: JsonObject) -> tuple[str, ...]:
         """Return the counts that a Job's controller takes from its pods. Both controllers keep its conditions."""
         is_finished = find_finished_condition(new) is not None
-        if not self._upstream:  # kube32 ignores `managedBy`, and keeps counting the pods of a finished Job.
+        if not self._has_upstream_workloads:
+            # kube32's own controller ignores `managedBy`, and keeps counting the pods of a finished Job.
             return ("succeeded", "failed") if is_finished else ("active", "ready", "succeeded", "failed")
         # Kubernetes believes these fields. They can end the Job, and so make its other counts true.
         may_end = _list_changed_counts(old, new, ("succeeded", "failed")) or _list_changed_conditions(old, new)

@@ -17,6 +17,7 @@ from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.strategy import ObjectReader, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apps.validation import validate_template_labels
+from kube32_sim.options import Traits
 
 # In these tables, a path has no list indexes and applies to each item. It does not apply if its parent is absent.
 # `a|b` requires one of the two fields.
@@ -54,7 +55,7 @@ _UPSTREAM_REQUIRED_FIELDS: Mapping[str, Sequence[str]] = {
     "CertificateSigningRequest": ["spec.request", "spec.usages"],
     "PersistentVolume": ["spec.accessModes", "spec.capacity"],
 }
-"""The further fields that the controllers of the `kubernetes` profile need."""
+"""The further fields that upstream's controllers need."""
 _UPSTREAM_VALID_FIELDS: Mapping[str, Sequence[str]] = {
     "CronJob": ["spec.schedule"],
     "HorizontalPodAutoscaler": [
@@ -77,18 +78,17 @@ _INDEX = re.compile(r"\[\d+\]")
 
 
 def check_invariants(
-    obj: JsonObject, resource_type: ResourceType, cluster: ObjectReader, *, upstream: bool
+    obj: JsonObject, resource_type: ResourceType, cluster: ObjectReader, *, traits: Traits
 ) -> list[FieldError]:
-    """Return the errors for which an object must not be stored. It must be defaulted, and in its storage version.
-
-    `upstream` means that the controllers of the `kubernetes` profile will run.
-    """
+    """Return the errors for which an object must not be stored. It must be defaulted, and in its storage version."""
     if resource_type.custom is not None:  # A custom kind may have the name of a built-in one.
         return []
     kind = resource_type.kind
-    paths = [*_REQUIRED_FIELDS.get(kind, ()), *(_UPSTREAM_REQUIRED_FIELDS.get(kind, ()) if upstream else ())]
+    paths = list(_REQUIRED_FIELDS.get(kind, ()))
+    if traits.has_upstream_workloads:
+        paths += _UPSTREAM_REQUIRED_FIELDS.get(kind, ())
     errors = [error for path in paths for error in _find_missing(obj, path.split("."), "")]
-    if errors or not upstream:
+    if errors or not traits.has_upstream_workloads:
         return errors
     if kind in _UPSTREAM_VALID_FIELDS:
         # Validate an update that changes nothing, because that tolerates what an older server has accepted.

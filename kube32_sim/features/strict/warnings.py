@@ -23,6 +23,7 @@ from kube32_sim.apiserver.endpoints.verbs import READ_VERBS
 from kube32_sim.apiserver.registry.kinds.inline_images import BlobStore
 from kube32_sim.features.strict import surface
 from kube32_sim.features.strict.ignored_fields import IGNORED_FIELDS, Differences, WarningRules, describe_ignored_fields
+from kube32_sim.options import KUBE32_TRAITS
 
 _HARDWARE_RESOURCE = re.compile(rb'"(?:requests|limits)":\{[^{}]*"(?:esp32\.io|esp\.io|hardware\.kube32\.io)/')
 _NO_LOCK_WARNING = (
@@ -183,7 +184,7 @@ def _describe_ignored_fields(
     if rules.cache is None or "spec" not in stored:
         return ignored._replace(needs_kestrel=False)
     stored["spec"].pop("nodeName", None)  # kube32's scheduler binds a pod while it is being created.
-    return ignored._replace(needs_kestrel=not describe_pods(rules.cache, group_resource, stored, upstream=False))
+    return ignored._replace(needs_kestrel=not describe_pods(rules.cache, group_resource, stored, KUBE32_TRAITS))
 
 
 def _check_stored_size(group_resource: GroupResource, result: bytes) -> ApiError | None:

@@ -72,7 +72,7 @@ class Explainer:
         self._firmware = get_firmware(options.firmware)
         self._forecast = forecast
         self._is_strict = options.strict
-        self._is_upstream = options.profile_choice.is_upstream
+        self._traits = options.traits
         self._runtime = runtime
         self._registry = registry
         self._journal = journal
@@ -159,7 +159,7 @@ class Explainer:
                     pods,
                     store.list(NODES),
                     commands=self._commands,
-                    upstream=self._is_upstream,
+                    traits=self._traits,
                     honors_constraints=self._scheduler is not None and self._scheduler.honors_node_constraints,
                 )
             elif target.kind == "DaemonSet":
@@ -202,7 +202,7 @@ class Explainer:
         store = self._registry.store
         may_list_nodes = self._may_list(user, "nodes")
         if kind == "Node":
-            yield from describe_missing_ready_report(obj, self._forecast, upstream=self._is_upstream)
+            yield from describe_missing_ready_report(obj, self._forecast, traits=self._traits)
         # The finalizers of the pods are more pressing, because their owner may only be waiting for them.
         if not any(map(describe_finalizer_wait, pods)):
             yield from objects.describe_finalizer_remedies(kind, [obj], self._commands)

@@ -44,12 +44,12 @@ class PodAdvisor:
             may_list_nodes: The hints may reveal something about nodes.
             was_evicted: The pods' history has an eviction from a failed node.
         """
-        profile = self.options.profile_choice
+        traits = self.options.traits
         yield from describe_finalizer_remedies("Pod", pods, self.commands)
         yield from self._explain_waiting_victims(pods)
         if self.scheduler is not None:
             yield from filter(None, map(self.scheduler.explain_repeated_preemption, pods))
-        remedies = describe_failed_pods(pods, self.commands, upstream=profile.is_upstream)
+        remedies = describe_failed_pods(pods, self.commands, traits=traits)
         if failed_pull := self.explain_failed_pull(pods):
             # `why` shows only one hint, so this one joins the first remedy instead of displacing it.
             remedies[:1] = ["; ".join([failed_pull, *remedies[:1]])]
@@ -59,11 +59,11 @@ class PodAdvisor:
             yield from self._describe_misreported_nodes(pods)
             firmware = get_firmware(self.options.firmware)
             yield from collect_hints(
-                self.registry.store, pods, firmware, upstream=profile.is_upstream, scheduler=profile.scheduler
+                self.registry.store, pods, firmware, traits=traits, scheduler=self.options.profile_choice.scheduler
             )
             yield from explain_full_board(pods, None if self.scheduler is None else self.scheduler.cache.model)
         yield from self._explain_toleration(pods, may_list_nodes=may_list_nodes, was_evicted=was_evicted)
-        if not profile.is_upstream and any(map(_is_restarting_job_pod, pods)):
+        if not traits.has_upstream_workloads and any(map(_is_restarting_job_pod, pods)):
             yield (
                 "in kube32, restarts under restartPolicy: OnFailure do not count toward backoffLimit, so they never "
                 "fail a Job; to count each failure, create the Job with restartPolicy: Never"

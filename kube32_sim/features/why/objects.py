@@ -18,6 +18,7 @@ from kube32_sim.features.why.diagnosis import describe_finalizer_wait, get_pinne
 from kube32_sim.features.why.journal import format_taint
 from kube32_sim.features.why.reported_status import CONDITION_STATUSES
 from kube32_sim.kubelet.runtime.interface import is_wasm_container
+from kube32_sim.options import Traits
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import StoredObject
 
@@ -124,17 +125,14 @@ def describe_missing_controller(registry: Registry, resource: GroupResource, obj
     return get_creation_warnings(resource, obj, config.controllers) if config.unreconciled_warnings else ()
 
 
-def describe_failed_pods(pods: Iterable[JsonObject], commands: Commands, *, upstream: bool) -> list[str]:
-    """Return the remedy for the failed pods that nothing replaces, such as those that their kubelet has rejected.
-
-    `upstream` says whether Kubernetes's controllers run, instead of kube32's.
-    """
+def describe_failed_pods(pods: Iterable[JsonObject], commands: Commands, *, traits: Traits) -> list[str]:
+    """Return the remedy for the failed pods that nothing replaces, such as those that their kubelet has rejected."""
     groups: dict[tuple[str, str], list[str]] = {}
     for pod in pods:
         if pod["status"].get("phase") != "Failed" or is_terminating(pod):
             continue
         kind = (get_controller_of(pod) or {}).get("kind")
-        if kind in ("Deployment", "DaemonSet") and not upstream:
+        if kind in ("Deployment", "DaemonSet") and not traits.has_upstream_workloads:
             remedy = (
                 f"kube32 never replaces a failed pod of an unchanged {kind}; fix the cause, and then delete the pod"
             )

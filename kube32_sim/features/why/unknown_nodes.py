@@ -12,19 +12,22 @@ from kube32_sim.apis.core.pod.state import is_finished
 from kube32_sim.apis.core.taints import UNREACHABLE
 from kube32_sim.apis.sim.annotations import FAULT, parse_fault
 from kube32_sim.features.why.objects import MAX_PROBLEMS
+from kube32_sim.options import Traits
 from kube32_sim.storage.interface import Store
 
 if TYPE_CHECKING:
     from kube32_sim.features.why.upcoming import Forecast
 
 
-def describe_missing_ready_report(node: JsonObject, forecast: Forecast | None, *, upstream: bool) -> list[str]:
+def describe_missing_ready_report(node: JsonObject, forecast: Forecast | None, *, traits: Traits) -> list[str]:
     """Return a hint if a script's node stays Unknown although its Lease is fresh again.
 
-    `upstream` says whether Kubernetes's controllers run. Only kube32's need the hint, because they remove the node's
-    taints and record a NodeReady Event, so that the node seems to have recovered.
+    Only kube32 needs the hint, because it removes the node's taints and records a NodeReady Event, so that the node
+    seems to have recovered.
     """
-    if upstream or has_simulated_kubelet(node) or not is_node_unknown(node) or not _has_fresh_lease(node, forecast):
+    if not traits.times_nodes_by_lease:
+        return []
+    if has_simulated_kubelet(node) or not is_node_unknown(node) or not _has_fresh_lease(node, forecast):
         return []
     return [
         f"renewing the Lease does not make node {get_name(node)} Ready again; its kubelet must also report Ready=True "

@@ -17,6 +17,7 @@ from kube32_sim.apis.core.pod.state import is_finished, is_ready, is_terminating
 from kube32_sim.apis.core.taints import is_tolerated
 from kube32_sim.features.why.diagnosis import describe_unmatched_selector, get_pinned_node
 from kube32_sim.features.why.journal import format_taint
+from kube32_sim.options import Traits
 from kube32_sim.storage.objects import StoredObject
 
 KINDS = ("Deployment", "StatefulSet", "DaemonSet")
@@ -29,12 +30,12 @@ def describe_problems(
     nodes: Sequence[StoredObject],
     *,
     commands: Commands,
-    upstream: bool,
+    traits: Traits,
     honors_constraints: bool = False,
 ) -> list[str]:
     """Return why a workload of one of `KINDS` has an unfinished rollout, or no nodes to run on.
 
-    `nodes` are all nodes. `upstream` says whether Kubernetes's controllers run, instead of kube32's.
+    `nodes` are all nodes.
     `honors_constraints` says whether kube32's DaemonSets follow taints and node affinity, as upstream's always do.
     """
     spec = workload["spec"]
@@ -43,7 +44,8 @@ def describe_problems(
         updated = status.get("updatedNumberScheduled", 0)
         total = status.get("desiredNumberScheduled", 0)
         if not total:
-            return list(_describe_unmatched_nodes(workload, nodes, honors_constraints=upstream or honors_constraints))
+            honors_constraints = honors_constraints or traits.has_upstream_workloads
+            return list(_describe_unmatched_nodes(workload, nodes, honors_constraints=honors_constraints))
     else:
         updated = status.get("updatedReplicas", 0)
         total = max(spec.get("replicas", 1), status.get("replicas", 0))
@@ -53,8 +55,8 @@ def describe_problems(
     if get_nested(spec, "updateStrategy.type") == "OnDelete":
         cause = "updateStrategy is OnDelete, so a pod is updated only when you delete it"
     elif kind == "DaemonSet":
-        cause = _describe_awaited_nodes(workload, pods, nodes, upstream=upstream)
-    elif kind == "Deployment" and not upstream:
+        cause = _describe_awaited_nodes(workload, pods, nodes, traits=traits)
+    elif kind == "Deployment" and not traits.has_upstream_workloads:
         cause = ""  # kube32 replaces a Deployment's pods without waiting for any of them.
     elif spec.get("paused"):
         target = f"deployment/{get_name(workload)}", "-n", workload["metadata"]["namespace"]
@@ -76,12 +78,12 @@ def _describe_awaited_pods(spec: JsonObject, pods: Sequence[JsonObject], outdate
 
 
 def _describe_awaited_nodes(
-    daemonset: JsonObject, pods: Sequence[JsonObject], nodes: Sequence[StoredObject], *, upstream: bool
+    daemonset: JsonObject, pods: Sequence[JsonObject], nodes: Sequence[StoredObject], *, traits: Traits
 ) -> str:
     """Return which nodes hold up the rollout of a DaemonSet and which limit they use up, or "" if none does."""
     desired = daemonset["status"]["desiredNumberScheduled"]
     surge = get_nested(daemonset, "spec.updateStrategy.rollingUpdate.maxSurge") or 0
-    if upstream and (limit := resolve_int_or_percent(surge, desired, up=True)):
+    if traits.has_upstream_workloads and (limit := resolve_int_or_percent(surge, desired, up=True)):
         field = "maxSurge"
         counts = Counter(get_pinned_node(pod) for pod in pods if not is_terminating(pod))
         names = {name for name, count in counts.items() if count > 1}
@@ -90,7 +92,7 @@ def _describe_awaited_nodes(
         limit = compute_max_unavailable(daemonset["spec"], desired)
         names = {get_pinned_node(pod) for pod in pods if _is_unavailable(pod)}
     awaited = {node.name: node.get_object() for node in nodes if node.name in names}
-    if not upstream:  # Unlike Kubernetes, kube32 does not wait for a node that no longer matches.
+    if not traits.has_upstream_workloads:  # kube32's own controller does not wait for a node that no longer matches.
         awaited = {name: awaited[name] for name in find_matching_nodes(daemonset, awaited.values())}
     if not awaited:
         return ""

@@ -6,6 +6,7 @@ import subprocess
 import pytest
 
 from kube32_sim.cluster.controller_table import CONTROLLERS, UNSIMULATED_CONTROLLERS
+from kube32_sim.options import KUBERNETES_TRAITS
 from kube32_sim.options.admission import DEFAULT_PLUGINS, OPTIONAL_PLUGINS, UNSIMULATED_PLUGINS
 from tests.support.programs import KUBE_APISERVER, KUBE_CONTROLLER_MANAGER, Program
 
@@ -20,7 +21,7 @@ def read_names_from_help(program: Program, pattern: str) -> set[str]:
 
 def test_every_controller_is_listed() -> None:
     real = read_names_from_help(KUBE_CONTROLLER_MANAGER, r"All controllers: (.*)")
-    simulated = {name for row in CONTROLLERS if "kubernetes" in row.profiles for name in row.aliases}
+    simulated = {name for row in CONTROLLERS if row.is_present(KUBERNETES_TRAITS) for name in row.aliases}
     assert real - simulated == {row.name for row in UNSIMULATED_CONTROLLERS}
 
 

@@ -13,6 +13,7 @@ from kube32_sim.cluster.controller_table import CONTROLLERS, UNSIMULATED_CONTROL
 from kube32_sim.fault_kinds import NODE_FAULTS, POD_FAULTS
 from kube32_sim.kubelet.node.objects import build_node_labels, format_amounts
 from kube32_sim.kubelet.node_types import KIB, load_board_types, load_machine_types
+from kube32_sim.options import KUBE32_TRAITS, KUBERNETES_TRAITS
 from kube32_sim.options.admission import DEFAULT_PLUGINS, OPTIONAL_PLUGINS, UNSIMULATED_PLUGINS
 from kube32_sim.scheduler.kubernetes.profiles import PLUGINS
 from kube32_sim.version import KUBERNETES_RELEASE
@@ -118,10 +119,14 @@ def test_label_table_is_up_to_date() -> None:
     BOARDS_PAGE.check_table(["Node type", "Labels"], rows)
 
 
+TRAITS = {"kube32": KUBE32_TRAITS, "kubernetes": KUBERNETES_TRAITS}
+
+
 def test_controller_table_is_up_to_date() -> None:
     names: dict[str, dict[str, list[str]]] = {}
     for name, row in sorted({row.name: row for row in CONTROLLERS}.items()):
-        profiles = [profile for other in CONTROLLERS if other.name == name for profile in other.profiles]
+        rows = [other for other in CONTROLLERS if other.name == name]
+        profiles = [name for name, traits in TRAITS.items() if any(other.is_present(traits) for other in rows)]
         enabled = f"with `{row.enabled}`" if isinstance(row.enabled, str) else row.enabled.value
         columns = names.setdefault(enabled, {"both": [], "kube32": [], "kubernetes": []})
         columns["both" if len(profiles) > 1 else profiles[0]].append(name)

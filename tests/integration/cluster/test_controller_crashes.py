@@ -25,7 +25,7 @@ from kube32_sim.kubelet.node.status import NodeStatusManager
 from kube32_sim.kubelet.node_types import get_builtin_node_types
 from kube32_sim.kubelet.process import KubeletGroup
 from kube32_sim.kubelet.sync import PodSyncer
-from kube32_sim.options import PROFILES, SCHEDULER_PROFILES
+from kube32_sim.options import KUBE32_TRAITS, PROFILES, SCHEDULER_PROFILES
 from kube32_sim.testing.kubelet_checks import runner as check_runner
 from tests.integration.apiserver.registry.helpers import Disk
 from tests.support.objects import sized_deployment, sized_pod
@@ -46,7 +46,8 @@ async def get_readiness(cluster):
 @pytest.mark.logs_exception
 async def test_exception_in_each_controller_is_reported(row, monkeypatch):
     monkeypatch.setattr(ControllerManager, "_select_rows", lambda *_: [replace(row, triggers={})])
-    async with Engine(nodes=0, clock="virtual", profile=row.profiles[0]) as cluster:
+    profile = "kube32" if row.is_present(KUBE32_TRAITS) else "kubernetes"
+    async with Engine(nodes=0, clock="virtual", profile=profile) as cluster:
         [runner] = cluster.loops.latest.manager._runners
         monkeypatch.setattr(type(runner._controller), "prepare", lambda *_: ())
         monkeypatch.setattr(type(runner._controller), "reconcile", crash)

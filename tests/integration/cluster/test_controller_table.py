@@ -22,7 +22,7 @@ def select(controllers: str, profile: str = "kubernetes") -> set[str]:
 
 @pytest.mark.parametrize("profile", PROFILES)
 def test_wildcard_enables_each_row_of_the_profile_once(profile: str) -> None:
-    expected = [row.name for row in CONTROLLERS if profile in row.profiles]
+    expected = [row.name for row in CONTROLLERS if row.is_present(ServeOptions(profile=profile).traits)]
     if profile == "kube32":  # Its scheduler allocates no devices.
         expected.remove("resourceclaim")
     assert sorted(select("*", profile)) == sorted(expected)

@@ -60,6 +60,7 @@ from kube32_sim.features.preview.source.references import (
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Kind
 from kube32_sim.features.snapshot.invariants import check_invariants
+from kube32_sim.options import KUBE32_TRAITS, KUBERNETES_TRAITS
 from kube32_sim.scheduler.cache import SchedulerCache
 from kube32_sim.scheduler.kestrel.translation.objects import get_binding_sort_key
 from kube32_sim.storage.objects import StoredObject
@@ -244,7 +245,8 @@ class StateLoader:
             self._add(kind, {**obj, **type_meta})
 
     def _check_invariants(self, obj: JsonObject, resource_type: ResourceType) -> list[FieldError]:
-        return check_invariants(obj, resource_type, self._registry.lookup, upstream=self._upstream)
+        traits = KUBERNETES_TRAITS if self._upstream else KUBE32_TRAITS
+        return check_invariants(obj, resource_type, self._registry.lookup, traits=traits)
 
     def _warn_about_ignored(self, obj: JsonObject, problem: str) -> None:
         self._result.warnings.add(

@@ -39,7 +39,7 @@ from kube32_sim.features.snapshot.importer.validation import (
     ValidatedObject,
 )
 from kube32_sim.features.snapshot.importer.webhooks import block_external_conversions, find_external_webhooks
-from kube32_sim.options import BASELINE, DEFAULT_LIMITS
+from kube32_sim.options import BASELINE, DEFAULT_LIMITS, Traits
 from kube32_sim.options.profiles import ProfileChoice
 from kube32_sim.storage.gc_pause import pause_gc
 
@@ -140,7 +140,6 @@ class SnapshotResource:
         simulated_nodes: Names of the nodes that already have a simulated kubelet.
         fleet_nodes: Names of the nodes in `--nodes FILE`.
         profile, firmware: Those of the server. Snapshots of another system or firmware are rejected.
-        keep_replica_sets: Do not transfer the pods of ReplicaSets to their Deployments.
     """
 
     def __init__(
@@ -154,11 +153,11 @@ class SnapshotResource:
         profile: ProfileChoice,
         firmware: str = BASELINE.name,
         fleet_nodes: Collection[str] = (),
-        keep_replica_sets: bool = False,
+        traits: Traits,
     ) -> None:
-        self._keep_replica_sets = keep_replica_sets
-        self._settings = {"profile": profile.system, "firmware": firmware}
+        self._traits = traits
         self._profile = profile
+        self._settings = {"profile": profile.system, "firmware": firmware}
         self._registry = registry
         self._run_exclusive = run_exclusive
         self._computed = frozenset(computed)
@@ -234,10 +233,10 @@ class SnapshotResource:
                 registry.clock.now_rfc3339(),
                 self._computed,
                 self._max_bytes,
-                is_upstream=self._profile.is_upstream,
+                traits=self._traits,
             )
             self._sessions[name] = _ImportSession(
-                validator, WorkloadConverter(keep_replica_sets=self._keep_replica_sets)
+                validator, WorkloadConverter(keep_replica_sets=self._traits.has_upstream_workloads)
             )
         session = self._sessions.get(name)
         if session is None or session.staging or session.parts != part:

@@ -26,7 +26,7 @@ from kube32_sim.apis.apiextensions.decoding import decode_custom_resource
 from kube32_sim.apiserver.admission.plugins import board_annotations
 from kube32_sim.features.boards import workload_counts
 from kube32_sim.features.snapshot.invariants import check_invariants
-from kube32_sim.options import DEFAULT_LIMITS
+from kube32_sim.options import DEFAULT_LIMITS, KUBE32_TRAITS, Traits
 from kube32_sim.storage.objects import NO_LABELS, EncodedObject, encode_object
 
 GroupVersionKind = tuple[str, str, str]
@@ -87,7 +87,6 @@ class ImportValidator:
     Attributes:
         now: The creationTimestamp for objects that have none.
         computed: Resources that the server derives from others. Their objects are skipped.
-        is_upstream: The server has the `kubernetes` profile.
     """
 
     table: ResourceTable
@@ -95,7 +94,7 @@ class ImportValidator:
     now: str
     computed: frozenset[GroupResource] = frozenset()
     max_bytes: int = DEFAULT_LIMITS.max_object_bytes
-    is_upstream: bool = False
+    traits: Traits = KUBE32_TRAITS
     custom: dict[GroupVersionKind, ResourceType] = field(default_factory=dict)
     """Resource types of the snapshot's own CRDs, which are not served yet."""
     _types: dict[tuple[str, str], ResourceType] = field(default_factory=dict)  # cache by (apiVersion, kind)
@@ -222,7 +221,7 @@ class ImportValidator:
         field_errors = run_validation(lambda: validate_metadata(metadata, resource_type), resource_type.lenient)
         if not field_errors:
             remedy = f"correct {_format_display_name(resource_type.kind, obj)}, or remove it from the file"
-            found = check_invariants(obj, resource_type, self.cluster, upstream=self.is_upstream)
+            found = check_invariants(obj, resource_type, self.cluster, traits=self.traits)
             field_errors = [FieldError(error.reason, error.field, f"{error.message}; {remedy}") for error in found]
         # The server parses these types as soon as they are stored, so they must be entirely valid.
         if resource_type.group_resource in (CRDS, CONTAINER_BEHAVIORS) and not field_errors:

@@ -19,7 +19,7 @@ from kube32_sim.apis.certificates import KUBELET_CLIENT_SIGNER
 from kube32_sim.client import DEPLOYMENTS, PODS, REPLICA_SETS, SIGNING_REQUESTS
 from kube32_sim.cluster.engine import Engine
 from kube32_sim.features.snapshot.invariants import check_invariants
-from kube32_sim.options import CommandError
+from kube32_sim.options import KUBERNETES_TRAITS, CommandError
 from tests.integration.features.preview.exports import bound_claim, mounting, owned_by, running, workload, write_export
 from tests.integration.features.preview.helpers import NODES, autoscaler, named
 from tests.support.certificates import signing_request
@@ -125,7 +125,7 @@ async def test_check_refuses_only_what_validation_refuses(export):
             for path in iter_paths(whole.get("spec"), ("spec",)):
                 obj, _ = decode_value(without(whole, path), resource_type.schema)
                 resource_type.strategy.set_defaults(obj)
-                if check_invariants(obj, resource_type, registry.lookup, upstream=True):
+                if check_invariants(obj, resource_type, registry.lookup, traits=KUBERNETES_TRAITS):
                     refused += 1
                     assert resource_type.strategy.validate(obj, context), (whole["kind"], path)
     assert refused > 50

@@ -9,6 +9,7 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, LEASES, NODES, PODS, SERVICES, STATEFUL_SETS, Resource
 from kube32_sim.features.why.unknown_nodes import describe_missing_ready_report
+from kube32_sim.options import KUBE32_TRAITS
 from kube32_sim.testing import Kube32
 from tests.support.explanations import explain, format_kubectl
 from tests.support.handles import BlockingClient
@@ -312,9 +313,9 @@ def test_wait_for_a_node_without_a_ready_condition_asks_for_it(fleet: Kube32, co
 @only_kube32
 def test_server_that_is_not_the_leader_tells_a_fresh_lease_by_the_taints(fleet: Kube32) -> None:
     renew_lease_after_an_outage(fleet)
-    assert describe_missing_ready_report(fleet.get("node/desk"), forecast=None, upstream=False) != []
+    assert describe_missing_ready_report(fleet.get("node/desk"), forecast=None, traits=KUBE32_TRAITS) != []
     fleet.advance(15)
-    assert describe_missing_ready_report(fleet.get("node/desk"), forecast=None, upstream=False) == []
+    assert describe_missing_ready_report(fleet.get("node/desk"), forecast=None, traits=KUBE32_TRAITS) == []
 
 
 def test_node_is_unreachable_only_while_its_lease_is_expired(fleet: Kube32) -> None:

@@ -25,6 +25,7 @@ from kube32_sim.features.preview.scheduling.kestrel_input import (
 from kube32_sim.features.preview.scheduling.profiles import create_dry_run
 from kube32_sim.features.preview.source.kinds import DYNAMIC_ADMISSION_KINDS
 from kube32_sim.features.preview.warnings import Kind
+from kube32_sim.options import KUBERNETES_TRAITS
 
 UPSTREAM_ONLY_KINDS = ("StatefulSet", "ReplicaSet", "ReplicationController", "HorizontalPodAutoscaler")
 
@@ -163,9 +164,8 @@ def _check_boards(cluster: ClusterCopy, placements: Sequence[Placement]) -> None
     started = [(item.node, item.final_pod) for item in placements if item.would_run]
     from_server = {warning.get_field("text") for warning in cluster.warnings if warning.kind is Kind.SERVER}
     state = cluster.state
-    for hint in collect_hints(
-        state.nodes, stuck, state.firmware, upstream=state.simulates_upstream, scheduler=cluster.profile.scheduler
-    ):
+    traits = KUBERNETES_TRAITS if state.simulates_upstream else state.firmware.traits
+    for hint in collect_hints(state.nodes, stuck, state.firmware, traits=traits, scheduler=cluster.profile.scheduler):
         if hint not in from_server:
             cluster.warnings.add(Kind.TOO_LARGE_FOR_BOARDS, map(get_namespaced_name, stuck), hint=hint)
     if not cluster.is_strict and not state.firmware.sets_overhead:
