@@ -1,7 +1,7 @@
 """The versions of kube32 that `--firmware` selects. `docs/reference/profiles.md#firmware` compares them."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from kube32_sim.options.traits import KUBE32_TRAITS, Traits
 
@@ -51,7 +51,14 @@ RELEASE_0_1 = Firmware(
     pod_memory={"cardputer": 80 * 1024, "atoms3-lite": 80 * 1024},
 )
 
-FIRMWARES = {firmware.name: firmware for firmware in (BASELINE, RELEASE_0_1)}
+RELEASE_0_2 = replace(
+    RELEASE_0_1,
+    name="0.2",
+    version="0.2.0",
+    traits=replace(KUBE32_TRAITS, has_upstream_workloads=True, evicts_for_any_taint=True),
+)
+
+FIRMWARES = {firmware.name: firmware for firmware in (BASELINE, RELEASE_0_1, RELEASE_0_2)}
 
 
 def get_firmware(name: str | None) -> Firmware:

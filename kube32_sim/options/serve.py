@@ -69,7 +69,7 @@ from kube32_sim.options.values import (
     Time,
 )
 
-FirmwareName = Literal["baseline", "0.1"]
+FirmwareName = Literal["baseline", "0.1", "0.2"]
 ClockMode = Literal["real", "virtual", "ticking", "shared"]
 UnsimulatedMode = Literal["assume", "fail"]
 
@@ -202,7 +202,7 @@ class ServeOptions(OptionSet):
     ).field()
     firmware: str | None = Option(
         Choice(tuple(FIRMWARES)),
-        help="Version of kube32 to simulate: baseline, from before its first release, or 0.1.",
+        help="Version of kube32 to simulate: baseline, from before its first release, 0.1 or 0.2.",
         default_text="the firmware of an existing store, or baseline",
         section=Section.SIMULATION,
         common=True,

@@ -153,7 +153,7 @@ def test_explain_reduces_the_default_request_to_what_fits_beside_the_overhead(pr
 
 
 @pytest.mark.parametrize(
-    "options", [("--firmware", "0.2"), ("--firmware", "0.1", "--profile", "kubernetes")], ids=" ".join
+    "options", [("--firmware", "9.9"), ("--firmware", "0.1", "--profile", "kubernetes")], ids=" ".join
 )
 def test_an_unusable_firmware_is_a_usage_error(preview_app, options):
     result = preview_app([app(1)], "--nodes", "1", *options)
