@@ -114,7 +114,9 @@ def _create_kube32_job(context: ControllerContext) -> Controller:
 def _create_kube32_node_lifecycle(context: ControllerContext) -> Controller:
     from kube32_controllers.kube32.node_lifecycle import NodeLifecycleController
 
-    return NodeLifecycleController(context.clock.now, context.node_timeouts)
+    return NodeLifecycleController(
+        context.clock.now, context.node_timeouts, trusts_ready_reports=context.options.strict
+    )
 
 
 def _create_checkpoint(context: ControllerContext) -> Controller:

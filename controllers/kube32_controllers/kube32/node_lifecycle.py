@@ -1,16 +1,18 @@
 """Mark and taint nodes that stop renewing their Lease, and restore them when they resume, as kube32 does.
 
-lease expires           Ready=Unknown, taint unreachable:NoSchedule, event NodeNotReady
+lease expires           Ready=Unknown, taint unreachable:NoSchedule with timeAdded, event NodeNotReady
 + eviction delay        taint unreachable:NoExecute with timeAdded
 + pod's toleration      eviction (see `eviction`)
 lease is renewed        both taints removed, event NodeReady
 """
 
+from collections.abc import Callable
 from math import inf
 
 from kube32_controllers.common.node_monitor import (
     NodeMonitorBase,
     NodeObservation,
+    NodeTimeouts,
     build_node_cause,
     build_status_event,
     build_unknown_status_update,
@@ -63,18 +65,22 @@ def _plan_recovery(node: JsonObject) -> tuple[Action, ...]:
     return *_build_taint_patch(node, {}, cause), build_status_event(node, "NodeReady")
 
 
+def _build_taint(effect: str, now: float) -> JsonObject:
+    return {"key": UNREACHABLE, "effect": effect, "timeAdded": format_rfc3339(now)}
+
+
 def _build_desired_taints(node: JsonObject, *, execute: bool, now: float) -> dict[str, JsonObject]:
     """Return the taints that an unreachable node should have, by effect.
 
     NoExecute is included if `execute` is true or the node already has that taint with a timeAdded. A timeAdded in the
     future, caused by a clock change, is reset to `now`.
     """
-    taints = {NO_SCHEDULE: find_unreachable_taint(node, NO_SCHEDULE) or {"key": UNREACHABLE, "effect": NO_SCHEDULE}}
+    taints = {NO_SCHEDULE: find_unreachable_taint(node, NO_SCHEDULE) or _build_taint(NO_SCHEDULE, now)}
     added = get_taint_time_added(node)
     if added is not None and added <= now:
         taints[NO_EXECUTE] = find_unreachable_taint(node, NO_EXECUTE) or {}
     elif execute or added is not None:
-        taints[NO_EXECUTE] = {"key": UNREACHABLE, "effect": NO_EXECUTE, "timeAdded": format_rfc3339(now)}
+        taints[NO_EXECUTE] = _build_taint(NO_EXECUTE, now)
     return taints
 
 
@@ -107,11 +113,16 @@ def _plan_pod_actions(observed: NodeObservation, added: float, now: float) -> tu
     return tuple(actions), next_eviction
 
 
-def reconcile_node(observed: NodeObservation, eviction_timeout: float, now: float) -> ReconcileResult:
+def reconcile_node(
+    observed: NodeObservation, eviction_timeout: float, now: float, *, trusts_ready_reports: bool = False
+) -> ReconcileResult:
     """Compute the actions for a node and the time of its next check.
 
     A node whose lease has expired is marked Unknown and tainted NoSchedule. After `eviction_timeout` seconds, it is
     also tainted NoExecute, which starts the eviction of its pods. Renewing the lease removes both taints.
+
+    A node that reports Ready without renewing its lease is marked again at once. With `trusts_ready_reports`, it is
+    marked only together with a new taint, as on a board.
     """
     node = observed.node
     if now < observed.expires:
@@ -124,12 +135,13 @@ def reconcile_node(observed: NodeObservation, eviction_timeout: float, now: floa
     name = node["metadata"]["name"]
     effects = " and ".join(taints)
     cause = build_node_cause(node, "Tainted", f"node {name} is not Ready and was tainted {UNREACHABLE}:{effects}")
+    taint_patch = _build_taint_patch(node, taints, cause)
     actions: list[Action] = []
-    if not unknown:
+    if not unknown and (taint_patch or not trusts_ready_reports):
         actions.append(build_unknown_status_update(observed, now))
-    actions += _build_taint_patch(node, taints, cause)
+    actions += taint_patch
     # An Unknown node without taints means that an earlier pass stopped before it recorded the event.
-    if not unknown or not has_unreachable_taint(node):
+    if not has_unreachable_taint(node) or not (unknown or trusts_ready_reports):
         actions.append(build_status_event(node, "NodeNotReady", "Warning", " (lease not renewed)"))
     added = _get_toleration_start(taints.get(NO_EXECUTE), due)
     pod_actions, next_eviction = _plan_pod_actions(observed, added, now)
@@ -138,14 +150,22 @@ def reconcile_node(observed: NodeObservation, eviction_timeout: float, now: floa
 
 
 class NodeLifecycleController(NodeMonitorBase):
-    """Taints the nodes whose Lease has expired, and evicts their pods."""
+    """Taints the nodes whose Lease has expired, and evicts their pods. `reconcile_node` has the rules."""
+
+    def __init__(
+        self, now: Callable[[], float], timeouts: NodeTimeouts | None = None, *, trusts_ready_reports: bool = False
+    ) -> None:
+        super().__init__(now, timeouts)
+        self._trusts_ready_reports = trusts_ready_reports
 
     def forecast_taint_time(self, node: JsonObject, now: float) -> float:
         """Return the Unix time at which a node got the NoExecute taint, or gets it if it sends no heartbeat."""
         if (added := get_taint_time_added(node)) is not None:
             return added
-        if not is_marked_unknown(node):
+        if not self._is_down(node):
             return max(self.get_expiry(node), now) + self._timeouts.eviction
+        if not is_marked_unknown(node):  # It has reported Ready since its Lease expired.
+            return self.get_expiry(node) + self._timeouts.eviction
         lost_at = parse_optional_time(find_condition(node, "Ready").get("lastTransitionTime"))
         # A renewal without a status report leaves the condition as it is, so the Lease may have expired again since.
         return max(now if lost_at is None else lost_at, self.get_expiry(node)) + self._timeouts.eviction
@@ -154,4 +174,4 @@ class NodeLifecycleController(NodeMonitorBase):
         return is_marked_unknown(node) or has_unreachable_taint(node)
 
     def _reconcile_node(self, observed: NodeObservation, now: float) -> ReconcileResult:
-        return reconcile_node(observed, self._timeouts.eviction, now)
+        return reconcile_node(observed, self._timeouts.eviction, now, trusts_ready_reports=self._trusts_ready_reports)

@@ -1,6 +1,7 @@
 """Disconnect nodes and inspect the result in the node lifecycle tests."""
 
 from typing import Any
+from unittest.mock import ANY
 
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339_micro, parse_time
 from kube32_sim.apimachinery.types import JsonObject
@@ -9,7 +10,7 @@ from tests.support.objects import node as node_object
 from tests.support.rules.environment import ClusterEnv
 
 UNREACHABLE = "node.kubernetes.io/unreachable"
-NO_SCHEDULE = {"key": UNREACHABLE, "effect": "NoSchedule"}
+NO_SCHEDULE = {"key": UNREACHABLE, "effect": "NoSchedule", "timeAdded": ANY}
 
 LEASE_NAMESPACE = "kube-node-lease"
 

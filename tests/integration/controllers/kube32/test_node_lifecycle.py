@@ -59,6 +59,7 @@ async def test_no_execute_taint_is_added_after_30_seconds(env: ClusterEnv) -> No
     await wait_until(env, renewed + 30.5)
     no_schedule, no_execute = (await node_of(env, node))["spec"]["taints"]
     assert no_schedule == NO_SCHEDULE
+    assert renewed + 14 < parse_time(no_schedule["timeAdded"]) <= renewed + 15.5
     added = parse_time(no_execute.pop("timeAdded"))
     assert no_execute == {"key": UNREACHABLE, "effect": "NoExecute"}
     assert renewed + 29 < added <= renewed + 30.5

@@ -43,7 +43,8 @@ def test_expired_lease_marks_node_unknown_and_adds_no_schedule_taint():
             "lastTransitionTime": format_rfc3339(NOW),
         }
     ]
-    assert patch == Patch(NODES, "", "n", {"spec": {"taints": [{"key": "mine", "effect": "NoSchedule"}, NO_SCHEDULE]}})
+    added = NO_SCHEDULE | {"timeAdded": format_rfc3339(NOW)}
+    assert patch == Patch(NODES, "", "n", {"spec": {"taints": [{"key": "mine", "effect": "NoSchedule"}, added]}})
     reference = {"kind": "Node", "apiVersion": "v1", "name": "n", "uid": "uid-n"}
     assert event == Emit(
         reference,
@@ -71,7 +72,8 @@ def test_no_execute_taint_is_added_after_eviction_timeout():
 
 def test_zero_eviction_timeout_adds_both_taints_at_once():
     result = reconcile_node(NodeObservation(stored_node("n"), NOW, None), 0.0, NOW)
-    assert result.actions[1].patch == {"spec": {"taints": [NO_SCHEDULE, no_execute(NOW)]}}
+    no_schedule = NO_SCHEDULE | {"timeAdded": format_rfc3339(NOW)}
+    assert result.actions[1].patch == {"spec": {"taints": [no_schedule, no_execute(NOW)]}}
 
 
 def test_pods_are_evicted_as_their_tolerations_expire():
