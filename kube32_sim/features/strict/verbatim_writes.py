@@ -1,14 +1,15 @@
 """Warn about writes that have another effect on a board, because kube32 stores a request's body as it is."""
 
-from kube32_sim.apimachinery.group_resources import DAEMONSETS, DEPLOYMENTS, NODES, SECRETS
+from kube32_sim.apimachinery.group_resources import DAEMONSETS, DEPLOYMENTS, NODES, SECRETS, SERVICES
 from kube32_sim.apimachinery.meta import get_nested
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.registry.write import KindHook, Write
 
 
 class VerbatimWriteHook(KindHook):
     """Hook that warns if a client relies on a default, or on a status update that keeps the rest of a Node."""
 
-    resources = (DAEMONSETS, DEPLOYMENTS, NODES, SECRETS)
+    resources = (DAEMONSETS, DEPLOYMENTS, NODES, SECRETS, SERVICES)
 
     def prepare(self, write: Write) -> None:
         if not write.request.strict:
@@ -32,7 +33,18 @@ def _check_defaults(write: Write) -> str | None:
         )
     if resource == SECRETS and write.obj.get("stringData"):
         return "stringData: kube32 does not convert it to data; put the values in data, encoded in base64"
+    if resource == SERVICES and _has_unnamed_endpoint_port(write.obj):
+        return (
+            "spec.ports[0].name: kube32 sets no default, so on a real board, `kubectl describe` of this Service, or of "
+            "an Ingress to it, panics once it has an endpoint; name the port"
+        )
     return None
+
+
+def _has_unnamed_endpoint_port(service: JsonObject) -> bool:
+    # Only a Service with a selector gets endpoints, and only one with a single port may leave that unnamed.
+    ports = get_nested(service, "spec.ports") or ()
+    return bool(get_nested(service, "spec.selector")) and len(ports) == 1 and not ports[0].get("name")
 
 
 def _check_node_status(write: Write) -> str | None:

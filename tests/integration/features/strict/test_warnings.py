@@ -37,6 +37,7 @@ MISTAKES = [
     (echo_workload("DaemonSet", "b"), "spec.updateStrategy.type: kube32 sets no default, so on a real board, "),
     (echo_workload("DaemonSet", "c", updateStrategy={"rollingUpdate": {"maxUnavailable": 2}}), "spec.updateStrategy"),
     (objects.manifest("Secret", "d", stringData={"key": "value"}), "stringData"),
+    (objects.manifest("Service", "h", spec={"selector": {"app": "a"}, "ports": [{"port": 80}]}), "name the port"),
     (module_job("e", "wasm://embedded/echo"), "echo: the module has no entry point"),
     (module_job("f", module=build_module()), "app: the module has no entry point"),
     (module_job("g", module=build_module(["env.k32_log", "env.k32_need"], ["main"])), "imports k32_need, which"),
@@ -73,6 +74,8 @@ async def test_corrected_manifests_get_no_warning(api):
         echo_workload("Deployment", "a", replicas=0),
         echo_workload("DaemonSet", "b", updateStrategy={"type": "RollingUpdate"}),
         objects.manifest("Secret", "c", data={"key": "dg=="}),
+        objects.manifest("Service", "named", spec={"selector": {"app": "a"}, "ports": [{"name": "http", "port": 80}]}),
+        objects.manifest("Service", "without-endpoints", spec={"ports": [{"port": 80}]}),
         module_job("d", "wasm://embedded/i2cscan"),
         module_job("e", module=build_module(["env.k32_log"], ["main"])),
     ):
