@@ -128,6 +128,8 @@ def build_registry(
 
 def _select_write_rules(profile: Profile, *, has_scheduler: bool, binds_on_creation: bool) -> WriteRules:
     return WriteRules(
+        assumes_json=profile.api.lenient,
+        board_grace_period=profile.firmware.grace_period if profile.traits.has_firmware else None,
         cascade_by_default=profile.api.cascade_by_default,
         force_status_writes=binds_on_creation,
         moves_evicted_pods=profile.api.kube32_group and has_scheduler,

@@ -15,6 +15,7 @@ class Firmware:
         version: The version that simulated boards report until they are updated.
         traits: What its control plane has.
         default_memory: What the scheduler counts for a pod that declares no memory.
+        grace_period: The seconds that a deleted pod gets by default, or None if its spec decides.
         max_pods: The number of unfinished pods that a board accepts, or None if there is no limit.
         has_constant_memory: Allocatable memory and PSRAM do not depend on the pods, so the scheduler subtracts every
             unfinished pod. Boards publish their free memory in an annotation.
@@ -28,6 +29,7 @@ class Firmware:
     version: str
     default_memory: int
     traits: Traits = KUBE32_TRAITS
+    grace_period: int | None = 30
     max_pods: int | None = None
     has_constant_memory: bool = False
     sets_overhead: bool = False
@@ -55,6 +57,7 @@ RELEASE_0_2 = replace(
     RELEASE_0_1,
     name="0.2",
     version="0.2.0",
+    grace_period=None,
     traits=replace(KUBE32_TRAITS, has_upstream_workloads=True, evicts_for_any_taint=True),
 )
 

@@ -66,6 +66,12 @@ def get_node_type_name(node: JsonObject) -> str:
     return "linux" if original and labels.get("kubernetes.io/os") == "linux" else original
 
 
+def is_linux_node(node: JsonObject) -> bool:
+    """Return whether a node says that it runs Linux. A script's node may be neither that nor a board."""
+    labels = node["metadata"].get("labels") or {}
+    return labels.get("kubernetes.io/os") == "linux" and not reports_free_resources(node)
+
+
 def reports_free_resources(node: JsonObject) -> bool:
     """Return whether a node's labels or resources identify it as a kube32 board.
 

@@ -16,11 +16,13 @@ from kube32_sim.apimachinery.authorization import AuthorizationAttributes
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339_micro
 from kube32_sim.apimachinery.errors import ignore_api_error
 from kube32_sim.apimachinery.group_resources import ENDPOINT_SLICES, ENDPOINTS
+from kube32_sim.apimachinery.serializer import negotiation
 from kube32_sim.apimachinery.serializer.jsontext import try_loads_object
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.authorization import authorize
 from kube32_sim.apiserver.endpoints.request_context import RequestContext, read_body
 from kube32_sim.apiserver.endpoints.responses import build_response
+from kube32_sim.apiserver.filters.origins import is_from_browser
 from kube32_sim.apiserver.registry.identity import is_board_lease
 from kube32_sim.apiserver.registry.interfaces import WriteRequest, WriteResult
 from kube32_sim.apiserver.registry.lists import Page
@@ -34,6 +36,8 @@ MISPLACED_STATUS_WARNING = (
 _USER_AGENT = "kubelet/v1.33.0"
 _MAX_WARNING_BYTES = 512  # half of the buffer into which a board reads the response head
 _JSON_PATCH_TARGETS = frozenset((("Lease", ""), ("Node", ""), ("Node", "status"), ("Pod", "status")))
+# What curl, urllib, fetch and aiohttp send by default. aiohttp also reports a missing header as an octet stream.
+_DEFAULT_MEDIA_TYPES = frozenset(("application/x-www-form-urlencoded", "text/plain", "application/octet-stream"))
 _CHUNK_BYTES = 512  # the size of the buffer through which kube32 writes a list
 
 
@@ -60,41 +64,51 @@ class ChunkedResponse(web.StreamResponse):
         await super().write_eof(data)
 
 
-def get_patch_content_type(context: RequestContext) -> str:
+def is_body_unlabeled(request: web.BaseRequest) -> bool:
+    """Return whether a body has no media type, or one that its sender's HTTP library has chosen.
+
+    A browser's body never counts, because a page can post a form or plain text to any site without its consent.
+    """
+    return request.content_type in _DEFAULT_MEDIA_TYPES and not is_from_browser(request)
+
+
+def get_patch_content_type(context: RequestContext, data: bytes, *, assumes_json: bool) -> str:
     """Return the effective media type of a PATCH request.
 
-    Boards label their merge patches of Nodes, Leases and Pod status as `application/json`. For lenient resource types,
-    such requests are treated as merge patches.
+    With `assumes_json`, a request that names no type of patch is a merge patch, as on kube32. Boards themselves
+    send `application/json`.
 
     Raises:
-        ApiError: 415 for such a request in a profile that is not lenient.
+        ApiError: 415 for a board's request without `assumes_json`, or for a pod's status in such a patch of the pod.
     """
-    content_type = context.request.headers.get("Content-Type", "")
+    request = context.request
     resource_type = context.resource_type
-    is_board_target = resource_type.schema and (resource_type.kind, context.info.subresource) in _JSON_PATCH_TARGETS
-    if not is_board_target or content_type.partition(";")[0].strip() != "application/json":
-        return content_type
-    if not resource_type.lenient:
+    is_json = request.content_type == negotiation.JSON
+    names_no_type = is_json or is_body_unlabeled(request)
+    if assumes_json:
+        _check_misplaced_pod_status(context, data, refuse=names_no_type)
+        if names_no_type:
+            return "application/merge-patch+json"
+    elif is_json and resource_type.schema and (resource_type.kind, context.info.subresource) in _JSON_PATCH_TARGETS:
         message = (
             "415: Unsupported Media Type; only the kube32 profile accepts a board's PATCH with application/json; "
             "send Content-Type: application/merge-patch+json, or use --profile kube32"
         )
         raise errors.ApiError(415, "UnsupportedMediaType", message, {})
-    return "application/merge-patch+json"
+    return request.headers.get(hdrs.CONTENT_TYPE, "")
 
 
-def check_misplaced_pod_status(context: RequestContext, data: bytes) -> None:
+def _check_misplaced_pod_status(context: RequestContext, data: bytes, *, refuse: bool) -> None:
     """Warn about a patch that reports a status to the pod itself, where it is dropped.
 
-    Raises:
-        ApiError: 415 if it is sent as `application/json`. The usual message would only lead to another media type.
+    With `refuse`, raise a 415 ApiError instead. That is for hand-written clients, which do not show warnings.
     """
     if not context.resource_type.lenient or context.resource_type.kind != "Pod" or context.info.subresource:
         return
     patch = parse_json_object(data)
     if not patch.get("status"):
         return
-    if context.request.content_type == "application/json":
+    if refuse:
         raise errors.ApiError(
             415, "UnsupportedMediaType", f"415: Unsupported Media Type; {MISPLACED_STATUS_WARNING}", {}
         )

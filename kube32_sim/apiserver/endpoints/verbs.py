@@ -310,13 +310,16 @@ class ResourceHandler:
             await response.write(stream.encode_expired_event(error))
         return response
 
+    def _get_body_encoding(self, request: web.BaseRequest, *, protobuf: bool = True) -> str:
+        if self._registry.rules.assumes_json and board_requests.is_body_unlabeled(request):
+            return "json"
+        return negotiation.get_body_encoding(request.headers.get(hdrs.CONTENT_TYPE, ""), protobuf=protobuf)
+
     async def _decode_body(
         self, context: RequestContext, validation: str, resource_type: ResourceType | None = None
     ) -> tuple[JsonObject, list[str]]:
         data = await read_body(context.request)
-        kind = negotiation.get_body_encoding(
-            context.request.headers.get(hdrs.CONTENT_TYPE, ""), protobuf=not context.resource_type.unstructured
-        )
+        kind = self._get_body_encoding(context.request, protobuf=not context.resource_type.unstructured)
         if not context.resource_type.is_stored and "update" in context.resource_type.verbs:
             validation = STRICT  # nothing is stored, so an ignored field would go unnoticed
         context.input_size = len(data)
@@ -400,8 +403,10 @@ class ResourceHandler:
         self, context: RequestContext, resource_type: ResourceType
     ) -> tuple[Patcher | ApplyConfiguration, options.WriteOptions]:
         data = await read_body(context.request)
-        board_requests.check_misplaced_pod_status(context, data)
-        patcher = Patcher(data, board_requests.get_patch_content_type(context), resource_type)
+        media_type = board_requests.get_patch_content_type(
+            context, data, assumes_json=self._registry.rules.assumes_json
+        )
+        patcher = Patcher(data, media_type, resource_type)
         # A few copy operations can produce a large object.
         context.input_size = LARGE_INPUT_BYTES if patcher.kind == "json" and b'"copy"' in data else len(data)
         if patcher.kind != "apply":
@@ -413,7 +418,7 @@ class ResourceHandler:
         data = await read_body(context.request)
         if not data:
             return options.parse_delete_options(context.query)
-        kind = negotiation.get_body_encoding(context.request.headers.get("Content-Type", ""))
+        kind = self._get_body_encoding(context.request)
         return options.parse_delete_options(
             context.query, await run_step(bodies.decode_untyped, data, kind, size=len(data))
         )

@@ -108,6 +108,11 @@ def _parse_authority(target: str) -> str:
     return parts.netloc.rpartition("@")[2]
 
 
+def is_from_browser(request: web.BaseRequest) -> bool:
+    """Return whether a request has a header that browsers add. An old one submits a form with only a Referer."""
+    return any(name in request.headers for name in (hdrs.ORIGIN, "Sec-Fetch-Site", hdrs.REFERER))
+
+
 def _is_non_browser_websocket(request: web.BaseRequest) -> bool:
     """Return whether the request is a WebSocket handshake that cannot come from a web page.
 

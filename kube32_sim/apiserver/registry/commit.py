@@ -20,7 +20,12 @@ from kube32_sim.apis.sim.annotations import Preemption, get_preemption, without_
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig, quota
 from kube32_sim.apiserver.admission.request import CREATE, DELETE
 from kube32_sim.apiserver.registry import identity
-from kube32_sim.apiserver.registry.deletion import ensure_deleted, is_finalized, plan_deletion
+from kube32_sim.apiserver.registry.deletion import (
+    default_grace_period_on_board,
+    ensure_deleted,
+    is_finalized,
+    plan_deletion,
+)
 from kube32_sim.apiserver.registry.field_manager import preserve_timestamps
 from kube32_sim.apiserver.registry.interfaces import WriteObserver, WriteRequest, WriteResult, WriteRules
 from kube32_sim.apiserver.registry.planner import Planner
@@ -222,7 +227,10 @@ class Committer:
             await self._store.wait_until_writable()
         old = write.current.get_object()
         finalize = resource_type.group_resource not in self._rules.without_finalizers
-        obj, removed = plan_deletion(resource_type, old, write.delete_options, self._clock.now(), finalize=finalize)
+        options = write.delete_options
+        if resource_type.group_resource == PODS and self._rules.board_grace_period is not None:
+            options = default_grace_period_on_board(options, old, self._store, self._rules.board_grace_period)
+        obj, removed = plan_deletion(resource_type, old, options, self._clock.now(), finalize=finalize)
         may_be_victim = self._rules.requeues_victims and resource_type.group_resource == PODS
         if may_be_victim and (preemption := get_preemption(old)):
             if not is_step_of_preemption(write, old, self._store):

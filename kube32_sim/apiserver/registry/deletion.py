@@ -5,10 +5,12 @@ from typing import Any
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.clock.timestamps import MAX_TIME, format_rfc3339, parse_time
+from kube32_sim.apimachinery.group_resources import NODES
 from kube32_sim.apimachinery.meta import FOREGROUND, ORPHAN
 from kube32_sim.apimachinery.options import DeleteOptions
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.node_state import is_linux_node
 from kube32_sim.storage.interface import KeyNotFoundError, Store
 from kube32_sim.storage.objects import StoredObject
 
@@ -143,3 +145,14 @@ def build_success_status(resource_type: ResourceType, name: str, obj: JsonObject
 def default_to_background(options: DeleteOptions) -> DeleteOptions:
     """Default the propagation policy to Background, as kube32 does."""
     return options if options.propagation_policy else replace(options, propagation_policy="Background")
+
+
+def default_grace_period_on_board(options: DeleteOptions, pod: JsonObject, store: Store, seconds: int) -> DeleteOptions:
+    """Default a pod's grace period to `seconds` whatever its spec says, as kube32 does.
+
+    A pod on a Linux node keeps its own period, because that node's kubelet waits for it.
+    """
+    node = store.get(NODES, pod["spec"].get("nodeName", ""))
+    if options.grace_period_seconds is not None or node is None or node.summarize(is_linux_node):
+        return options
+    return replace(options, grace_period_seconds=seconds)

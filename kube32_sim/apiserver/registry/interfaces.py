@@ -26,6 +26,8 @@ class WriteRules(NamedTuple):
     """The rules for writes in which kube32 and Kubernetes differ.
 
     Attributes:
+        assumes_json: A JSON body is accepted under the media types that HTTP tools send if they are given none.
+        board_grace_period: The seconds that replace `terminationGracePeriodSeconds` for a pod on a board, if any.
         cascade_by_default: A deletion without a propagation policy deletes the dependents of every kind.
         force_status_writes: A status report creates a revision even if it changes nothing.
         moves_evicted_pods: An eviction migrates a Wasm pod if it can, instead of deleting it.
@@ -33,6 +35,8 @@ class WriteRules(NamedTuple):
         without_finalizers: The resources whose deletion ignores finalizers and propagation policies.
     """
 
+    assumes_json: bool = False
+    board_grace_period: int | None = None
     cascade_by_default: bool = True
     force_status_writes: bool = False
     moves_evicted_pods: bool = False

@@ -12,6 +12,7 @@ from kube32_sim.apimachinery.paths import Endpoint, RequestTarget, parse_bool_pa
 from kube32_sim.apimachinery.serializer import negotiation
 from kube32_sim.apimachinery.util.offload import run_step
 from kube32_sim.apiserver.endpoints import bodies
+from kube32_sim.apiserver.endpoints.board_requests import is_body_unlabeled
 from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext
 from kube32_sim.apiserver.endpoints.responses import build_warning_header
 from kube32_sim.features.strict import surface
@@ -45,8 +46,9 @@ def wrap_with_dry_run_warning(handler: HandlerFunc, endpoint: Endpoint, target: 
 
 
 async def _has_dry_run_in_body(request: web.BaseRequest) -> bool:
-    encoding = negotiation.get_body_encoding(request.headers.get(hdrs.CONTENT_TYPE, ""))
     data = await request.read()
+    content_type = negotiation.JSON if is_body_unlabeled(request) else request.headers.get(hdrs.CONTENT_TYPE, "")
+    encoding = negotiation.get_body_encoding(content_type)
     eviction = await run_step(bodies.decode_untyped, data, encoding, ("policy/v1", "Eviction"), size=len(data))
     return bool(get_nested(eviction, "deleteOptions.dryRun"))
 

@@ -139,8 +139,8 @@ class SteppedBench(Bench):
         return await super().poll(condition, 0)
 
 
-async def run_stepped_check(check, flaw):
-    async with Engine(nodes=0, clock="virtual", eviction_timeout=15) as cluster:
+async def run_stepped_check(check, flaw, *, strict=False):
+    async with Engine(nodes=0, clock="virtual", eviction_timeout=15, strict=strict) as cluster:
         await run_check(check, SteppedBench(cluster, flaw))
 
 
@@ -154,6 +154,11 @@ async def test_check_that_needs_no_real_process_fails_a_kubelet_with_its_flaw(fl
     check, (remedy, *_) = STEPPED_FLAWS[flaw]
     with pytest.raises(CheckError, match=re.escape(remedy)):
         await run_stepped_check(check, flaw)
+
+
+async def test_strict_lease_check_fails_a_kubelet_that_stays_ready_without_renewing_its_lease():
+    with pytest.raises(CheckError, match=r"with a new spec\.renewTime"):
+        await run_stepped_check("lease", "constant-time", strict=True)
 
 
 @pytest.mark.slow
@@ -275,11 +280,11 @@ JSON = "application/json"
 DESK = {"metadata": {"name": "desk"}}
 READY = {"status": {"conditions": [{"type": "Ready", "status": "True"}], "allocatable": {"memory": "64Ki"}}}
 REGISTER = ("POST", "/api/v1/nodes", JSON, DESK)
-REGISTER_AS_TEXT = ("POST", "/api/v1/nodes", "text/plain", DESK)
+REGISTER_AS_XML = ("POST", "/api/v1/nodes", "text/xml", DESK)
 HEARTBEAT = ("PATCH", "/api/v1/nodes/desk", JSON, READY)
-HEARTBEAT_AS_TEXT = ("PATCH", "/api/v1/nodes/desk", "text/plain", READY)
-LEASE_AS_TEXT = ("PUT", "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/desk", "text/plain", DESK)
-STATUS_AS_TEXT = ("PATCH", "/api/v1/namespaces/default/pods/check/status", "text/plain", {})
+HEARTBEAT_AS_XML = ("PATCH", "/api/v1/nodes/desk", "text/xml", READY)
+LEASE_AS_XML = ("PUT", "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/desk", "text/xml", DESK)
+STATUS_AS_XML = ("PATCH", "/api/v1/namespaces/default/pods/check/status", "text/xml", {})
 STATUS_IN_POD = ("PATCH", "/api/v1/namespaces/default/pods/check", JSON, {"status": {"phase": "Running"}})
 LOWERCASE_TRUE = (
     "PATCH",
@@ -292,7 +297,7 @@ LOWERCASE_TRUE = (
 @pytest.mark.parametrize(
     ("check", "requests", "remedy"),
     [
-        ("pod", [REGISTER_AS_TEXT, HEARTBEAT_AS_TEXT], "POST /api/v1/nodes with 415; .*Content-Type: application/json"),
+        ("pod", [REGISTER_AS_XML, HEARTBEAT_AS_XML], "POST /api/v1/nodes with 415; .*Content-Type: application/json"),
         (
             "pod",
             [("POST", "/api/v1/nodes", JSON, {"metadata": {"name": "A B"}}), HEARTBEAT],
@@ -301,10 +306,10 @@ LOWERCASE_TRUE = (
         ("pod", [], "no request arrived"),
         ("lease", [REGISTER, HEARTBEAT], "has no Lease; create and renew it with PUT"),
         ("pod", [HEARTBEAT], "POST a Node"),
-        ("pod", [REGISTER_AS_TEXT, REGISTER], "Ready=True .* PATCH /api/v1/nodes/NAME"),
-        ("pod", [REGISTER, HEARTBEAT_AS_TEXT], "Content-Type: application/merge-patch"),
-        ("lease", [REGISTER, HEARTBEAT, LEASE_AS_TEXT], "leases/desk with 415"),
-        ("pod", [REGISTER, HEARTBEAT, STATUS_AS_TEXT], "check/status with 415"),
+        ("pod", [REGISTER_AS_XML, REGISTER], "Ready=True .* PATCH /api/v1/nodes/NAME"),
+        ("pod", [REGISTER, HEARTBEAT_AS_XML], "Content-Type: application/merge-patch"),
+        ("lease", [REGISTER, HEARTBEAT, LEASE_AS_XML], "leases/desk with 415"),
+        ("pod", [REGISTER, HEARTBEAT, STATUS_AS_XML], "check/status with 415"),
         ("pod", [REGISTER, HEARTBEAT, STATUS_IN_POD], "use PATCH /api/v1/namespaces/default/pods/check/status$"),
         ("pod", [REGISTER, HEARTBEAT], "containerStatuses with PATCH /api/v1/namespaces/NAMESPACE/pods/NAME/status"),
         ("pod", [REGISTER, LOWERCASE_TRUE], 'Ready condition of node desk is "true"; write "True"'),
@@ -361,7 +366,7 @@ async def test_board_is_awaited_without_a_timeout_and_told_once_that_it_did_not_
     runner = BoardRunner("127.0.0.1", 0, timeout=0.001, notify=notices.put_nowait)
     run = asyncio.create_task(runner.run(["pod", "job", "lease", "rejoin"]))
     assert await notices.get() == f"Waiting for a board to register at http://127.0.0.1:{runner.port}"
-    await request_once(runner.port, "POST", "/api/v1/nodes", DESK, Content_Type="text/plain")
+    await request_once(runner.port, "POST", "/api/v1/nodes", DESK, Content_Type="text/xml")
     assert "rejected POST /api/v1/nodes with 415" in await notices.get()
     response = await request_once(runner.port, "POST", "/api/v1/nodes", DESK | READY, Host="laptop.local:6443")
     assert response.status == 201

@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from kube32_sim.client import PODS, Resource
+from kube32_sim.client import NODES, PODS, Resource
 from tests.support.board import METRICS, NODE, POD, REGISTRATION, RESOURCES, log_line, pod_status
 from tests.support.objects import pod
 from tests.support.wire import request_once
@@ -96,6 +96,39 @@ async def test_board_without_a_clock_is_ready_while_it_renews_its_lease(cluster,
     assert (await send("GET", NODE)).json()["status"]["conditions"][0]["status"] == "Unknown"
     await cluster.advance("330s")
     assert "nodeName" not in (await cluster.client.get(PODS, "default", "q"))["spec"]
+
+
+async def read_readiness_and_taints(send):
+    node = (await send("GET", NODE)).json()
+    return node["status"]["conditions"][0]["status"], [taint["effect"] for taint in node["spec"].get("taints", ())]
+
+
+@pytest.mark.parametrize("options", [{"strict": True}])
+async def test_strict_server_marks_a_node_without_a_lease_only_when_it_adds_a_taint(cluster, send):
+    await cluster.advance("16s")
+    await send("PATCH", NODE, HEARTBEAT)
+    await cluster.advance("10s")
+    assert await read_readiness_and_taints(send) == ("True", ["NoSchedule"])
+    await cluster.advance("5s")
+    assert await read_readiness_and_taints(send) == ("Unknown", ["NoSchedule", "NoExecute"])
+    await send("PATCH", NODE, HEARTBEAT)
+    await cluster.advance("6m")
+    assert await read_readiness_and_taints(send) == ("True", ["NoSchedule", "NoExecute"])
+    events = (await send("GET", "/api/v1/events?fieldSelector=reason%3DNodeNotReady")).json()["items"]
+    assert [event["count"] for event in events] == [1]
+    await send("PUT", f"{LEASES}/n", LEASE)
+    await cluster.advance("1s")
+    assert await read_readiness_and_taints(send) == ("True", [])
+
+
+@pytest.mark.parametrize(
+    ("node", "query", "seconds"), [("n", "", 30), ("n", "?gracePeriodSeconds=5", 5), ("linux", "", 10)]
+)
+async def test_board_ignores_the_grace_period_in_a_pods_spec(cluster, send, node, query, seconds):
+    await cluster.client.create(NODES, "", {"metadata": {"name": "linux", "labels": {"kubernetes.io/os": "linux"}}})
+    await cluster.client.create(PODS, "default", pod("q", spec={"nodeName": node, "terminationGracePeriodSeconds": 10}))
+    deleted = await send("DELETE", f"/api/v1/namespaces/default/pods/q{query}")
+    assert deleted.json()["metadata"]["deletionGracePeriodSeconds"] == seconds
 
 
 @pytest.mark.parametrize("method", ["PATCH", "PUT"])

@@ -37,7 +37,7 @@ async def advanced_cluster() -> AsyncIterator[Engine]:
         ("GET", "/apis/example.com/v1/things", None, 404),
         ("DELETE", "/version", None, 405),
         ("GET", f"{PODS}?resourceVersion=999999999", None, 504),
-        ("PATCH", f"{PODS}/p", {}, 415),
+        ("PATCH", f"{PODS}/p", {"status": {"phase": "Running"}}, 415),
         ("GET", f"{PODS}/none/log", None, 404),
         ("GET", "/healthz", None, 200),
         ("GET", "/readyz/nothing", None, 404),

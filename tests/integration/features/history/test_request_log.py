@@ -148,7 +148,7 @@ def test_large_body_of_a_refused_create_is_logged(
 
 def test_create_with_an_unknown_type_or_encoding_has_its_name(kube32: Kube32) -> None:
     assert send(kube32, "POST", "widgets", b'{"metadata": {"name": "a"}}', "application/json") == 404
-    assert send(kube32, "POST", "configmaps", b'{"metadata": {"name": "b"}}', "text/plain") == 415
+    assert send(kube32, "POST", "configmaps", b'{"metadata": {"name": "b"}}', "text/xml") == 415
     assert [request.name for request in kube32.requests("create")] == ["a", "b"]
 
 

@@ -249,5 +249,5 @@ def test_label_that_is_named_like_a_status_field_is_no_report(desk, caplog, path
 
 
 def test_refusal_does_not_repeat_its_code(desk, caplog) -> None:
-    patch(desk, f"{POD}/status", {"status": RUNNING}, **{"Content-Type": "text/plain"})
+    patch(desk, f"{POD}/status", {"status": RUNNING}, **{"Content-Type": "text/xml"})
     assert "with 415: Unsupported Media Type" in caplog.text
