@@ -129,9 +129,11 @@ class Session:
     def is_repeatable(self) -> bool:
         """Whether running the command again would give the same result as long as `Container.version` is the same.
 
-        It would not if the command has changed a file, waited, sent a signal, or used the time or a random number.
+        It would not if the command has changed a file, waited, sent a signal, used the time or a random number, or
+        called a Service whose pods answer differently.
         """
-        return not (self._kernel.has_slept or self._kernel.volatile_calls or self.has_written)
+        kernel = self._kernel
+        return not (kernel.has_slept or kernel.volatile_calls or self.has_written or kernel.request_turns > 1)
 
     @property
     def has_used_network(self) -> bool:

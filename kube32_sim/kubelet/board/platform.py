@@ -36,6 +36,7 @@ class BoardPlatform(Platform):
         runs_probes=False,
         reports_assumptions=False,
         delays_volume_updates=False,
+        balances_requests=False,
     )
     reports_unstarted_pods = False
     stops_finished_pods = False

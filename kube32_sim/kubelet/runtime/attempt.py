@@ -237,16 +237,22 @@ class AttemptRuntime:
 
     async def _run_hook_command(self, kind: HookKind, command: Sequence[str]) -> bool:
         if (code := self._owner.find_exec_exit_code(self.name, command)) is not None:
+            self._note_skipped_hook(kind)
             return code == 0
         result = self._find_obstacle(command) or await self.get_shell().run_hook(kind, command)
         if isinstance(result, bool):
             return result
         self._owner.notices.report_assumed_success(self.name, f"{kind} hook", command, result)
+        self._note_skipped_hook(kind)
         # The hook was not simulated, but is assumed to have succeeded. It might have written to any file of the
         # container or its writable volumes, so mark their contents as unknown.
         self._owner.volumes.forget_written(self.name)
         self.record.forget_files()
         return True
+
+    def _note_skipped_hook(self, kind: HookKind) -> None:
+        if kind == "postStart":  # It may have started a daemon.
+            self._owner.note_possible_server(self.record)
 
     def _find_obstacle(self, command: Sequence[str]) -> str:
         obstacle = self._owner.find_shell_obstacle(self.name)

@@ -35,6 +35,11 @@ def find_command(spec: JsonObject) -> list[str] | None:
     return args if args and _names_standard_program(args) else None
 
 
+def skips_entrypoint(spec: JsonObject) -> bool:
+    """Return whether a container's `args` really go to an unknown entrypoint, which may do more than run them."""
+    return not (spec.get("command") or find_stock_image(spec.get("image", "")) or is_pause_container(spec))
+
+
 def runs_network_client(spec: JsonObject) -> bool:
     """Return whether a container's own program is one such as `nc`, of which only some uses are simulated."""
     command = find_command(spec)

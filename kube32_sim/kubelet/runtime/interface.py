@@ -30,6 +30,7 @@ class RuntimeFeatures(NamedTuple):
         runs_probes: The kubelet executes probes, so the user must be told when their results are assumed.
         reports_assumptions: An assumption causes a NotSimulated Event, and can fail a task (`--on-unsimulated`).
         delays_volume_updates: A mounted ConfigMap or Secret changes at the pod's next sync instead of at once.
+        balances_requests: A script's requests to a cluster IP are spread over the endpoints, as by kube-proxy.
     """
 
     id_prefix: str = PROVIDER
@@ -37,6 +38,7 @@ class RuntimeFeatures(NamedTuple):
     runs_probes: bool = True
     reports_assumptions: bool = True
     delays_volume_updates: bool = True
+    balances_requests: bool = True
 
 
 class Attempt(NamedTuple):

@@ -5,10 +5,11 @@ from typing import Protocol
 from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import Client
+from kube32_sim.kubelet.runtime.interface import RuntimeFeatures
 from kube32_sim.kubelet.runtime.pod_notices import PodNotices
 from kube32_sim.kubelet.runtime.pod_ports import PodPorts
 from kube32_sim.kubelet.runtime.pod_volumes import PodVolumes
-from kube32_sim.kubelet.runtime.records import PodRecord
+from kube32_sim.kubelet.runtime.records import AttemptRecord, PodRecord
 
 
 class PodHandle(Protocol):
@@ -21,6 +22,9 @@ class PodHandle(Protocol):
 
     @property
     def host_ip(self) -> str: ...
+
+    @property
+    def features(self) -> RuntimeFeatures: ...
 
     @property
     def clock(self) -> Clock: ...
@@ -46,6 +50,9 @@ class PodHandle(Protocol):
 
     def wake(self) -> None:
         """Make the kubelet sync the pod."""
+
+    def note_possible_server(self, record: AttemptRecord) -> None:
+        """Report that something which could start a server has been skipped or assumed in an attempt."""
 
     def notify_files_changed(self) -> None:
         """Report that files have changed, so that exec probes and the disk usage may have changed too."""

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from typing import get_args
 
 from kube32_sim.apimachinery.clock.timers import Callback
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.container_behaviors import ContainerBehavior
 from kube32_sim.kubelet.runtime import ports, sources, unsimulated
 from kube32_sim.kubelet.runtime.cached_pod import CachedPod
@@ -60,9 +61,12 @@ class PodPorts:
         action = get_network_action(probe)
         if (port := find_handler_port(spec, probe)) is None:
             return ProbeResult(False, f'strconv.Atoi: parsing "{action["port"]}": invalid syntax', errored=True)
-        if action.get("host") not in (None, "", self.record.pod_ip) or self._has_local_program():
+        if not self._is_own_address(probe) or self._has_local_program():
             return None
         return ports.decide_probe_result(probe, self.record.pod_ip, port, self.answer(port, record))
+
+    def _is_own_address(self, probe: JsonObject) -> bool:
+        return get_network_action(probe).get("host") in (None, "", self.record.pod_ip)
 
     def answer(self, port: int, *starting: AttemptRecord) -> ports.PortAnswer:
         """Return what the pod does on a TCP port, once the attempts in `starting` run too."""
@@ -89,11 +93,36 @@ class PodPorts:
             is_described = record.behavior is not None and kind in record.behavior.probes
             if probe and "exec" not in probe and not is_described and self.decide_probe(record, kind) is None:
                 subject = f"{kind} probe"
+                if self._find_undeclared_port(record, kind):
+                    continue  # `report_undeclared_probes` has a more specific notice.
                 if record.local_rule is None:
                     self.notices.add(name, subject, unsimulated.format_network_probe_notice(kind))
                 elif obstacle := sources.find_request_obstacle(record, probe):
                     self.notices.add(name, subject, unsimulated.format_request_notice(subject, obstacle))
                 self.wake()
+
+    def report_undeclared_probes(self) -> None:
+        """Tell the user about the probes that are assumed to succeed on a port which the pod does not declare.
+
+        That is often a mistake, but correct pods use such ports too. The Events are recorded in the pod's next sync.
+        """
+        for record in self.running if self.features.runs_probes else ():
+            # An attempt that started before a restart has had its Event then.
+            if record.lacks_history or record.is_startup_crash or record.exit is not None:
+                continue
+            for kind in get_args(ProbeKind):
+                if port := self._find_undeclared_port(record, kind):
+                    self.notices.add(record.attempt.name, f"port {port}", unsimulated.format_port_notice(port))
+
+    def _find_undeclared_port(self, record: AttemptRecord, kind: ProbeKind) -> int | None:
+        """Return the port of a network probe, if the pod does not declare it and is only assumed to listen on it."""
+        spec = self.cached.find_container(record.attempt.name)[0]
+        probe = spec.get(f"{kind}Probe") or {}
+        port = find_handler_port(spec, probe)
+        if not port or not self._is_own_address(probe) or not self.answer(port).is_undeclared:
+            return None
+        behavior = self.consult_behavior(record.attempt.name)
+        return None if behavior is not None and kind in behavior.probes else port
 
     def _has_local_program(self, *starting: AttemptRecord) -> bool:
         records = (*self.record.attempts.values(), *starting)

@@ -10,7 +10,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.annotations import LOG, is_job_or_hook_pod
 from kube32_sim.apis.sim.container_behaviors import AttemptBehavior, ContainerBehavior, ImagePull
 from kube32_sim.client import Client
-from kube32_sim.kubelet.runtime import sources, unsimulated
+from kube32_sim.kubelet.runtime import commands, sources, unsimulated
 from kube32_sim.kubelet.runtime.attempt import AttemptRuntime
 from kube32_sim.kubelet.runtime.behaviors import BehaviorSet
 from kube32_sim.kubelet.runtime.cached_pod import CachedPod
@@ -27,6 +27,7 @@ from kube32_sim.kubelet.runtime.interface import (
     ProbeResult,
     RuntimeFeatures,
     SetupFault,
+    get_hook,
     iter_containers,
 )
 from kube32_sim.kubelet.runtime.job_attempts import count_earlier_failures, find_job
@@ -157,6 +158,10 @@ class PodRuntime:
     @property
     def host_ip(self) -> str:
         return self._node.host_ip
+
+    @property
+    def features(self) -> RuntimeFeatures:
+        return self._node.features
 
     @property
     def client(self) -> Client:
@@ -342,6 +347,8 @@ class PodRuntime:
         spec, kind = self.cached.find_container(attempt.name)
         record = AttemptRecord(attempt, runtime.behaviors.find_by_container_id(attempt.container_id))
         record.lacks_history = record.has_unknown_files = lacks_history
+        has_lost_hook = lacks_history and "exec" in get_hook(spec, "postStart")
+        record.may_have_server = has_lost_hook or commands.skips_entrypoint(spec)
         if not lacks_history and (failure := (self.record.start_failures or {}).get(attempt.name)):
             record.start_failure = failure
             record.exit = ProgramExit(failure.code, attempt.started_at, failure.reason, failure.message)
@@ -425,6 +432,7 @@ class PodRuntime:
             # the files that scripts have written there.
             if attempt.record.local_rule is not None:
                 self.volumes.set_unknown_writer(attempt.record, is_running=True)
+        self.ports.report_undeclared_probes()
         return started
 
     def _add_attempt(self, attempt: Attempt, *, resumed: bool) -> AttemptRuntime:
@@ -500,10 +508,17 @@ class PodRuntime:
 
     def handle_given_up(self, record: AttemptRecord) -> None:
         assert record.given_up_at is not None
-        self.shared.outdate_answers(self.uid)  # The program that is not run may be a server.
         self._fail_if_required(record, record.given_up_at)
+        self.note_possible_server(record)
         self.volumes.set_unknown_writer(record, is_running=True)
         self._report_skipped_command(record)
+
+    def note_possible_server(self, record: AttemptRecord) -> None:
+        if not record.may_have_server:
+            record.may_have_server = True
+            self.ports.report_undeclared_probes()
+            self.shared.outdate_answers(self.uid)
+            self.wake()
 
     def _fail_if_required(self, record: AttemptRecord, time: float) -> None:
         """Apply `--on-unsimulated fail` to an attempt whose command is not run.

@@ -17,10 +17,12 @@ class PortAnswer(NamedTuple):
     Attributes:
         refusal: Why the pod refuses the connection, as a clause that can follow "because".
         behavior: The behavior whose `http` entries give the replies.
+        is_undeclared: It is only assumed to accept the connection, and declares other ports but not this one.
     """
 
     refusal: str | None = None
     behavior: ContainerBehavior | None = None
+    is_undeclared: bool = False
 
 
 class RunningContainer(NamedTuple):
@@ -47,23 +49,35 @@ def decide_answer(
     if not may_have_server and not any(may_listen(each.record) for each in running):
         return PortAnswer("it runs only commands that listen on no port")
     is_fully_described = all(each.behavior is not None and each.behavior.http for each in running)
-    if is_fully_described and _declares_only_other_ports(pod, port):
+    is_undeclared = _declares_only_other_ports(pod, port)
+    if is_fully_described and is_undeclared and not _is_probed(pod, port):
         return PortAnswer("it does not declare that port, and no http entry describes it")
-    return PortAnswer()
+    return PortAnswer(is_undeclared=is_undeclared)
 
 
 def may_listen(record: AttemptRecord) -> bool:
     """Return whether an attempt might open a port. Neither `pause` nor any command of the simulated shell does."""
-    return bool(record.obstacle) or record.local_rule is not None or has_script(record.behavior)
+    has_stand_in = record.local_rule is not None or has_script(record.behavior)
+    return bool(record.obstacle) or has_stand_in or record.may_have_server
 
 
 def _declares_only_other_ports(pod: JsonObject, port: int) -> bool:
-    """Return whether a pod declares some ports, but neither declares this one nor probes it."""
-    specs = [spec for spec, kind in iter_containers(pod) if kind != "init"]
-    declared = [entry for spec in specs for entry in spec.get("ports") or ()]
+    """Return whether a pod declares some ports, but not this TCP port."""
+    declared = [entry for spec in _list_possible_servers(pod) for entry in spec.get("ports") or ()]
     is_declared = any(entry["containerPort"] == port and entry.get("protocol", "TCP") == "TCP" for entry in declared)
-    probed = [find_handler_port(spec, spec.get(f"{kind}Probe") or {}) for spec in specs for kind in get_args(ProbeKind)]
-    return bool(declared) and not is_declared and port not in probed
+    return bool(declared) and not is_declared
+
+
+def _is_probed(pod: JsonObject, port: int) -> bool:
+    return any(
+        find_handler_port(spec, spec.get(f"{kind}Probe") or {}) == port
+        for spec in _list_possible_servers(pod)
+        for kind in get_args(ProbeKind)
+    )
+
+
+def _list_possible_servers(pod: JsonObject) -> list[JsonObject]:
+    return [spec for spec, kind in iter_containers(pod) if kind != "init"]
 
 
 def decide_probe_result(probe: JsonObject, host: str, port: int, answer: PortAnswer) -> ProbeResult | None:

@@ -57,6 +57,7 @@ class AttemptRecord:
         lacks_history: The attempt started before a restart or a snapshot load, so what it did until then is unknown.
         failed_probe: The probe that failed until then, and keeps failing if it can no longer be evaluated.
         has_unknown_files: Something that is not simulated may have written to the container's own files.
+        may_have_server: Something that was skipped or assumed, such as a hook, may have started a server in it.
         exit: Set once the program has exited. A ContainerBehavior can keep the container running after that.
         sigterm_at: The Unix time at which the program got SIGTERM.
         failed_request: If its script's latest request could not connect, the Service that it needs and why that failed.
@@ -84,6 +85,7 @@ class AttemptRecord:
     lacks_history: bool = False
     failed_probe: ProbeKind | None = None
     has_unknown_files: bool = False
+    may_have_server: bool = False
     is_running: bool = True
     exit: ProgramExit | None = None
     sigterm_at: float | None = None

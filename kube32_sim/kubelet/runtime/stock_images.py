@@ -2,7 +2,10 @@
 
 import re
 from collections.abc import Mapping
-from typing import Literal, NamedTuple
+from typing import TYPE_CHECKING, Literal, NamedTuple
+
+if TYPE_CHECKING:
+    from kube32_sim.shell.system.image import NslookupVersion
 
 DEFAULT_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
@@ -47,7 +50,7 @@ class StockImage(NamedTuple):
         root_groups: The supplementary groups that /etc/group gives to root.
         owners: The user and group ID of each directory that does not belong to root.
         old_bash_tags: A regular expression for the start of the tags whose Bash is older than 5.2.
-        old_nslookup_tags: Likewise for the tags whose BusyBox has the `nslookup` from before version 1.29.
+        old_nslookup_tags: Likewise for the tags that have each `nslookup` from before BusyBox 1.31.
     """
 
     name: str
@@ -62,7 +65,7 @@ class StockImage(NamedTuple):
     root_groups: tuple[int, ...] = ()
     owners: Mapping[str, int] = {}
     old_bash_tags: str = ""
-    old_nslookup_tags: str = ""
+    old_nslookup_tags: Mapping[NslookupVersion, str] = {}
     unknown_variables: tuple[str, ...] = ()
     omitted_utilities: tuple[str, ...] = ()
     user: int = 0
@@ -81,10 +84,12 @@ class StockImage(NamedTuple):
         """Return whether the tag in a reference to this image is one whose Bash is older than 5.2."""
         return _has_tag(reference, self.old_bash_tags)
 
-    def has_strict_nslookup(self, reference: str) -> bool:
-        """Return whether a reference to this image is known to have the `nslookup` of BusyBox 1.29 or later."""
+    def find_nslookup_version(self, reference: str) -> NslookupVersion | None:
+        """Return the version of BusyBox's `nslookup` in a reference to this image, or None if it is unknown."""
         has_only_digest = "@" in reference and not _has_tag(reference, ".")
-        return self.toolset == "busybox" and not has_only_digest and not _has_tag(reference, self.old_nslookup_tags)
+        if self.toolset != "busybox" or has_only_digest:
+            return None
+        return next((version for version, tags in self.old_nslookup_tags.items() if _has_tag(reference, tags)), "1.31")
 
     def lacks_shell(self, program: str) -> bool:
         """Return whether a name or a path in a standard directory is that of a shell which the image does not have."""
@@ -123,7 +128,7 @@ _BUSYBOX = StockImage(
     group_names={0: "root", 10: "wheel", NOBODY: "nobody"},
     root_groups=(10,),
     owners={"/home": NOBODY, "/usr/sbin": 1, "/var/www": 33},
-    old_nslookup_tags=r"1\.(1\d|2[0-8])\b",
+    old_nslookup_tags={"1.28": r"1\.(1\d|2[0-8])\b", "1.29": r"1\.29\b", "1.30": r"1\.30\b"},
     omitted_utilities=("curl", "pgrep"),  # Only Alpine's build of BusyBox has `pgrep -u`.
 )
 _LINUX_DIRECTORIES = (
@@ -150,7 +155,7 @@ _ALPINE = StockImage(
     user_names=_USER_NAMES,
     group_names={0: "root", **_ALPINE_ROOT_GROUPS, 65533: "nogroup", NOBODY: "nobody"},
     root_groups=tuple(_ALPINE_ROOT_GROUPS),
-    old_nslookup_tags=r"2\.|3\.(\d|10|11\.[0-2])\b",  # Alpine kept the old one in its build until 3.11.3.
+    old_nslookup_tags={"1.28": r"2\.|3\.(\d|10|11\.[0-2])\b"},  # Alpine kept the old one in its build until 3.11.3.
     omitted_utilities=("curl",),
 )
 _BASH = _ALPINE._replace(
@@ -158,7 +163,7 @@ _BASH = _ALPINE._replace(
     shells={**_ALPINE.shells, "/usr/local/bin/bash": "bash"},
     command=("bash",),
     old_bash_tags=r"[34]\b|5\.[01]\b",
-    old_nslookup_tags=r"[34]\b|5\.0\b",  # These may have been built on an old Alpine.
+    old_nslookup_tags={"1.28": r"[34]\b|5\.0\b"},  # These may have been built on an old Alpine.
     unknown_variables=("_BASH_BASELINE", "_BASH_BASELINE_PATCH", "_BASH_COMMIT", "_BASH_LATEST_PATCH", "_BASH_VERSION"),
 )
 _DEBIAN = StockImage(

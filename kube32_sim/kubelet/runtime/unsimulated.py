@@ -37,11 +37,14 @@ _MAX_COMMAND_LENGTH_IN_EVENT = 40
 _START_PREFIX = "its start assumes that "
 _UNCHECKED = "; the simulator cannot check that"
 _SERVER_ALTERNATIVE = 'duration="forever" to keep it running'
+_PORT_ADVICE = "if the port is right, add it to the container's ports"
 _ASSUMPTION_ADVICE = {
     "variable": "the image might set any variable that the manifest does not; to be certain, set it in env",
     "directory": "on a real node, that depends on the files and the user; to be certain, mount an emptyDir there",
     "shell": "a real image may have another shell, such as dash; to be certain, use only POSIX features or run bash",
     "account": "the image's /etc/passwd and /etc/group are unknown; to be certain, use `id -u`",
+    "port": _PORT_ADVICE,
+    "headers": "a behavior's http entry has no headers; to be certain, check only the status and the body",
     "wget": "GNU's wget fails too, but with another exit code; to be certain, use the image busybox",
 }
 
@@ -170,6 +173,14 @@ def format_network_probe_notice(kind: str) -> Notice:
     return Notice(
         f"its {kind} probe is not run: there is no pod network; by default it succeeds",
         f"the container's script listens on no port; to describe the probe, set probes.{kind} in a ContainerBehavior",
+    )
+
+
+def format_port_notice(port: int) -> Notice:
+    return Notice(
+        f"its probe of port {port} is not run: there is no pod network; by default it succeeds, although the pod does "
+        "not declare that port",
+        _PORT_ADVICE,
     )
 
 

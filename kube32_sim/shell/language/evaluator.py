@@ -461,7 +461,10 @@ class Interpreter(Shell):
             if poller.has_polled:
                 await poller.end_round()
                 await self.run_traps()
-            return bool(await self._run_condition(loop.condition)) == loop.is_until
+            continues = bool(await self._run_condition(loop.condition)) == loop.is_until
+            if continues:
+                poller.check_condition()
+            return continues
 
         return await self._run_loop(advance, loop.body)
 

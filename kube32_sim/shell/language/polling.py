@@ -26,6 +26,8 @@ class Poller:
         self._shell = shell
         self._state: object = None
         self._repeated_rounds = 0
+        self._steady_rounds = 0  # those in a row that have changed nothing
+        self._silent_rounds = inf  # those since the latest that printed
         self._instant_rounds = 0
         self._begin_round()
 
@@ -33,6 +35,12 @@ class Poller:
     def has_polled(self) -> bool:
         """Whether the current round has made a request."""
         return self._shell.process.requests != self._requests
+
+    def check_condition(self) -> None:
+        """Raise NotSimulated if the loop's condition may be waiting for a header, which would never come."""
+        kernel = self._shell.process.kernel
+        if kernel.header_reads != self._header_reads:
+            raise kernel.assumptions.create_error()
 
     async def end_round(self) -> None:
         """Return when the next round must run."""
@@ -44,10 +52,14 @@ class Poller:
         self._instant_rounds = 0 if period else self._instant_rounds + 1
         network = kernel.container.network
         assert network is not None
-        has_printed = kernel.console_writes != self._console_writes
+        self._steady_rounds = self._steady_rounds + 1 if is_repeated else 0
+        self._silent_rounds = self._silent_rounds + 1 if kernel.console_writes == self._console_writes else 0
+        # If pods take turns to answer, the loop must have tried all of them.
+        is_steady = self._steady_rounds >= kernel.request_turns
+        has_printed = self._silent_rounds < kernel.request_turns
         is_long_advance = network.advance_end - process.meter.now > _PRINTED_ROUNDS * (period or 1)
         may_fall_silent = is_long_advance and self._repeated_rounds >= _PRINTED_ROUNDS
-        if is_repeated and (may_fall_silent or not has_printed) and self._is_alone():
+        if is_steady and (may_fall_silent or not has_printed) and self._is_alone():
             if has_printed:
                 network.watch_advance()
             await self._skip_rounds(period, network.advance_end - period if has_printed else inf)
@@ -61,6 +73,7 @@ class Poller:
         self._started_at = process.meter.now
         self._requests = process.requests
         self._console_writes = process.kernel.console_writes
+        self._header_reads = process.kernel.header_reads
         self._file_calls = process.kernel.access.calls
 
     def _is_alone(self) -> bool:
@@ -84,6 +97,7 @@ class Poller:
         kernel = process.kernel
         start = process.meter.now
         uses_files = kernel.access.calls != self._file_calls
+        self._steady_rounds = 0
         kernel.watch_files()
         await process.suspend(kernel.file_change, min(until, start + _FILE_CHECK_SECONDS) if uses_files else until)
         if period:

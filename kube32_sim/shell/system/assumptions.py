@@ -1,10 +1,10 @@
-"""What a script takes for granted about an unknown image, so that it can continue."""
+"""What a script takes for granted about an unknown image or server, so that it can continue."""
 
 from typing import Literal
 
 from kube32_sim.shell.errors import NotSimulated
 
-AssumptionKind = Literal["variable", "directory", "shell", "account", "wget"]
+AssumptionKind = Literal["variable", "directory", "shell", "account", "wget", "port", "headers"]
 
 # A wrong assumption of these kinds can make a script fail here although it succeeds on a node. A missing feature of the
 # shell would only make the real script fail too, and the name of an account rarely decides anything.
@@ -31,7 +31,10 @@ class Assumptions:
         if len(clauses) < _MAX_PER_KIND and clause not in clauses:
             clauses.append(clause)
         if kind in _MAY_CAUSE_FAILURE:
-            self.suspect = self.suspect or clause
+            self.add_suspect(clause)
+
+    def add_suspect(self, clause: str) -> None:
+        self.suspect = self.suspect or clause
 
     def create_error(self) -> NotSimulated:
         """Return the error that replaces the exit code of a command which has failed while there was a `suspect`."""

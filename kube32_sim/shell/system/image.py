@@ -5,6 +5,8 @@ from typing import Literal, NamedTuple
 
 Dialect = Literal["ash", "dash", "bash"]
 Toolset = Literal["busybox", "gnu"]
+NslookupVersion = Literal["1.28", "1.29", "1.30", "1.31"]
+"""The versions of BusyBox whose `nslookup` differs. 1.28 includes the earlier ones, and 1.31 the later ones."""
 
 Identity = int | str
 """A user or group ID. A string stands for an unknown ID, such as an image's user; equal strings are the same ID."""
@@ -24,7 +26,7 @@ class Image(NamedTuple):
             each simulated program is taken to be in /bin, /usr/bin and /usr/local/bin.
         absent_programs: Names that none of the image's directories has, such as `bash` in Alpine.
         has_old_bash: Whether its Bash is older than 5.2, or None if that is unknown.
-        has_strict_nslookup: Its `nslookup` is that of BusyBox 1.29 or later, which fails for a name that is not full.
+        nslookup: The version of BusyBox that its `nslookup` comes from, if that is known.
         user_names, group_names: The accounts that are known, by ID. None is an account that only some tags have. If
             `programs` is known, the image has no other accounts from the ID 1000 up.
     """
@@ -34,7 +36,7 @@ class Image(NamedTuple):
     programs: frozenset[str] | None = None
     absent_programs: frozenset[str] = frozenset()
     has_old_bash: bool | None = None
-    has_strict_nslookup: bool = False
+    nslookup: NslookupVersion | None = None
     user_names: Mapping[int, str | None] = {0: "root"}
     group_names: Mapping[int, str | None] = {0: "root"}
 

@@ -23,6 +23,9 @@ class Destination(NamedTuple):
         problem: Which Service a connection needs and why it fails, or None if it succeeds.
         response: None if it is unknown.
         is_misaddressed: The problem is that no Service has the name, or that the Service or its pod lacks the port.
+        assumption: What a successful connection takes for granted, as a clause that can follow "assumes that".
+        turns: Pods that answer differently take turns, so that the results repeat after at most this many requests.
+        reverse_names: For a lookup, the name of each address.
     """
 
     name: str
@@ -30,6 +33,9 @@ class Destination(NamedTuple):
     problem: str | None = None
     response: Response | None = None
     is_misaddressed: bool = False
+    assumption: str | None = None
+    turns: int = 1
+    reverse_names: tuple[str, ...] = ()
 
 
 class Network(Protocol):

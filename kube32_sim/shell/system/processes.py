@@ -279,6 +279,8 @@ class Kernel:
         interactive_shell: The shell that reads commands from a user, if any. When one is not simulated, that shell
             prints the reason and continues. Without one, the session ends.
         volatile_calls: Counts the calls that may do something else when repeated, such as reading the clock.
+        request_turns: The highest `Destination.turns` so far.
+        header_reads: Counts the successful replies whose headers, which are unknown, the script could read.
         failed_request: See `Session.failed_request`.
     """
 
@@ -312,6 +314,8 @@ class Kernel:
         self.has_used_network = False
         self.volatile_calls = 0
         self.console_writes = 0
+        self.request_turns = 1
+        self.header_reads = 0
         self.failed_request: str | None = None
         self.interactive_shell: Process | None = None
         self._on_file_change = on_file_change

@@ -1,6 +1,7 @@
 """Network clients: BusyBox's `nc -z`, `nslookup` and `wget`, and `curl`. They reach only the cluster's Services."""
 
 import re
+from http import HTTPStatus
 from typing import NamedTuple
 from urllib.parse import urlsplit
 
@@ -8,7 +9,7 @@ from kube32_sim.shell.errors import NotSimulated, quote, unsupported
 from kube32_sim.shell.redaction import redact
 from kube32_sim.shell.system.network import Destination, Network, Response
 from kube32_sim.shell.system.processes import Process
-from kube32_sim.shell.system.streams import FileStream, PipeWriter
+from kube32_sim.shell.system.streams import FileStream, PipeWriter, Stream
 from kube32_sim.shell.text import is_digits
 from kube32_sim.shell.utilities.options import (
     Options,
@@ -90,9 +91,22 @@ async def _fail_on_arguments(process: Process, message: str | None, status: int 
     return status
 
 
-def _is_stderr_read(process: Process) -> bool:
-    """Return whether the script may read a client's messages, and so wait forever for one that we word differently."""
-    return isinstance(process.streams.get(2), PipeWriter | FileStream)
+def _is_read(stream: Stream | None) -> bool:
+    """Return whether the script may read a client's output, and so wait forever for a line that we word differently."""
+    return isinstance(stream, PipeWriter | FileStream)
+
+
+def _assume_headers(process: Process, response: Response, stream: Stream | None) -> None:
+    """Note that a reply's head goes to a stream. Its status is known, but a real server would send more headers."""
+    if not _is_read(stream):
+        return
+    kernel = process.kernel
+    clause = "a reply has no header but Content-Length"
+    kernel.assumptions.add("headers", clause)
+    # After an error status, a script that fails or keeps waiting has a reason that does not depend on the headers.
+    if response.status < HTTPStatus.BAD_REQUEST:
+        kernel.assumptions.add_suspect(clause)
+        kernel.header_reads += 1
 
 
 def _find(process: Process, host: str, port: int | None = None, path: str | None = None) -> Destination:
@@ -103,6 +117,7 @@ def _find(process: Process, host: str, port: int | None = None, path: str | None
     if destination.is_misaddressed and process.kernel.assumptions.suspect:
         # A variable of the image may have the right name or port. A loop would wait for the wrong one forever.
         raise process.kernel.assumptions.create_error()
+    process.kernel.request_turns = max(process.kernel.request_turns, destination.turns)
     is_public = destination.problem is None or _is_public(host, port)
     process.kernel.failed_request = destination.problem if is_public else "a Service that a Secret may name"
     return destination
@@ -141,15 +156,18 @@ def _request(process: Process, url: _Url) -> Destination:
     return destination
 
 
-async def _save(process: Process, path: str, data: bytes) -> None:
-    if path == "-":
-        await process.write(data.decode("latin-1"))
-    else:
-        with await process.open(path, "write") as stream:
-            await process.write(data.decode("latin-1"), stream)
+async def _save(process: Process, path: str, body: bytes, *, head_of: Response | None = None) -> None:
+    """Write a body to a file, or to standard output for `-`. With `head_of`, that reply's head comes first."""
+    stream = process.get_stream(1).retain() if path == "-" else await process.open(path, "write")
+    with stream:
+        if head_of is not None:
+            _assume_headers(process, head_of, stream)
+            await process.write(head_of.head.decode("latin-1"), stream)
+        await process.write(body.decode("latin-1"), stream)
 
 
 async def _log_head(process: Process, response: Response, prefix: str) -> None:
+    _assume_headers(process, response, process.streams.get(2))
     await process.write("".join(f"{prefix}{line}\n" for line in response.head.decode().splitlines()), 2)
 
 
@@ -164,10 +182,15 @@ async def nc(process: Process, arguments: list[str]) -> int:
     if port > _MAX_PORT:
         raise reject(process, arguments)
     destination = _find(process, host, port)
+    if destination.assumption is not None:
+        clause = (
+            destination.assumption if _is_public(host, port) else "a pod listens on a port that it does not declare"
+        )
+        process.kernel.assumptions.add("port", clause)
     if not destination.addresses:
         await process.report(f"bad address '{host}'")
     elif destination.problem is None and "v" in options:
-        if _is_stderr_read(process):  # Other versions say "succeeded".
+        if _is_read(process.streams.get(2)):  # Other versions say "succeeded".
             require(process, "reading the output of -v", "busybox")
         await process.write(f"{host} ({destination.addresses[0]}:{port}) open\n", 2)
     return 0 if destination.problem is None else 1
@@ -183,22 +206,43 @@ async def nslookup(process: Process, arguments: list[str]) -> int:
         raise unsupported("a reverse lookup with nslookup")
     network = process.kernel.container.network
     assert network is not None
-    # Since 1.29, BusyBox tries a name with a dot only as it is, and any other in every search domain. It fails if one
-    # of its queries does.
-    queries = [destination.name]
-    if process.kernel.container.image.has_strict_nslookup:
-        queries = [host.removesuffix(".")] if "." in host else [f"{host}.{domain}" for domain in network.searches or ()]
+    version = process.kernel.container.image.nslookup
+    if version == "1.28":
+        return await _print_old_lookup(process, host, destination, network.nameserver)
+    # Since 1.29, BusyBox tries a name as it is. Since 1.30, it tries one without a dot in every search domain instead.
+    if version is None:
+        queries = [destination.name]
+    elif version == "1.29" or "." in host:
+        queries = [host.removesuffix(".")]
+    else:
+        queries = [f"{host}.{domain}" for domain in network.searches or ()]
     answer = "".join(f"Name:\t{destination.name}\nAddress: {address}\n" for address in destination.addresses)
     failures = [query for query in queries if not answer or query.lower() != destination.name]
     results = (f"** server can't find {query}: NXDOMAIN\n" if query in failures else answer for query in queries)
     server = network.nameserver
     await process.write(f"Server:\t\t{server}\nAddress:\t{server}:53\n\n{'\n'.join(results)}\n")
+    if version in ("1.29", "1.30"):  # These fail only if the server does not answer.
+        return 0
     if answer and failures:
         process.kernel.failed_request = (
-            f"a lookup that cannot succeed, because since BusyBox 1.29, nslookup fails for any name but the full one: "
+            f"a lookup that cannot succeed, because since BusyBox 1.31, nslookup fails for any name but the full one: "
             f"use {destination.name if _is_public(host) else 'that'}"
         )
     return 1 if failures else 0
+
+
+async def _print_old_lookup(process: Process, host: str, destination: Destination, server: str) -> int:
+    """Finish the `nslookup` of BusyBox 1.28 or earlier, which asks the C library's resolver."""
+    if _is_read(process.streams.get(1)):  # The lines about the server depend on that library and on the cluster's DNS.
+        raise unsupported("reading the output of nslookup from before BusyBox 1.29")
+    await process.write(f"Server:    {server}\nAddress 1: {server} kube-dns.kube-system.svc.cluster.local\n\n")
+    if not destination.addresses:
+        await process.report(f"can't resolve '{host}'")
+        return 1
+    await process.write(f"Name:      {host}\n")
+    for number, (address, name) in enumerate(zip(destination.addresses, destination.reverse_names, strict=True), 1):
+        await process.write(f"Address {number}: {address} {name}\n")
+    return 0
 
 
 async def wget(process: Process, arguments: list[str]) -> int:
@@ -218,7 +262,7 @@ async def wget(process: Process, arguments: list[str]) -> int:
     if not addresses:
         return await _fail_wget(process, f"bad address '{url.authority}'", _GNU_WGET_NETWORK_FAILURE)
     if "q" not in options:
-        if response is not None and _is_stderr_read(process):
+        if response is not None and _is_read(process.streams.get(2)):
             require(process, "reading the messages without -q", "busybox")
         await process.write(f"Connecting to {url.authority} ({addresses[0]}:{url.port})\n", 2)
     if response is None:
@@ -333,17 +377,17 @@ async def _transfer(process: Process, options: Options, url: _Url, destination: 
         message = f"Failed to connect to {url.host} port {url.port} after 0 ms: Couldn't connect to server"
         return await fail(_CURL_REFUSED, message)
     if "v" in options:
-        if _is_stderr_read(process):  # Its lines about the connection differ between versions.
+        if _is_read(process.streams.get(2)):  # Its lines about the connection differ between versions.
             raise unsupported("reading the output of curl -v")
         await _log_head(process, response, "< ")
     is_failure = "f" in options and response.status >= 400
-    head = response.head if options.has_any("iI") else b""
+    shows_head = options.has_any("iI")
     body = b"" if is_failure or "I" in options else response.body
     try:
         if "D" in options:
-            await _save(process, options["D"], response.head)
-        if head or not is_failure:
-            await _save(process, options.get("o", "-"), head + body)
+            await _save(process, options["D"], b"", head_of=response)
+        if shows_head or not is_failure:
+            await _save(process, options.get("o", "-"), body, head_of=response if shows_head else None)
     except OSError:
         return await fail(_CURL_WRITE_ERROR, "Failure writing output to destination")
     return await fail(_CURL_HTTP_ERROR, f"The requested URL returned error: {response.status}") if is_failure else 0

@@ -15,8 +15,13 @@ FINE = [{"port": 8080, "body": "fine\n"}]
 OTHER = [{"port": 9090}]
 DECLARES_OTHER = container("server", ports=[{"containerPort": 9090}])
 SLEEPER = script("sleep infinity", "server")
+FOUR_REQUESTS = "for i in 1 2 3 4; do wget -q --spider web 2>/dev/null; echo -n $?; done"
 GET = b"GET / HTTP/1.1\r\nHost: web\r\n\r\n"
 REPLY = b"HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nfine\n"
+
+
+def post_start(text):
+    return {"lifecycle": {"postStart": {"exec": {"command": ["sh", "-c", text]}}}}
 
 
 async def add_service(pods, **spec):
@@ -71,6 +76,10 @@ async def start_site(pods, behavior, containers, spec):
         ({"imagePull": {"error": "not found"}, "http": FINE}, [], {}, "it has no running container"),
         ({}, [], {"initContainers": [script("sleep 600", "init")]}, "it has no running container"),
         ({}, [SLEEPER], {}, "it runs only commands that listen on no port"),
+        ({}, [SLEEPER | post_start("touch /tmp/started")], {}, "it runs only commands"),
+        ({}, [container("server", command=["sleep", "infinity"])], {}, "it runs only commands"),
+        ({}, [container("server", image="busybox", args=["sleep", "infinity"])], {}, "it runs only commands"),
+        ({}, [script('if [ "$MODE" ]; then exec serve; fi; sleep infinity', "server")], {}, "it runs only commands"),
         ({}, [container("server", image="registry.k8s.io/pause:3.10")], {}, "it runs only commands"),
         ({"http": OTHER}, [DECLARES_OTHER], {}, "it does not declare that port"),
         (
@@ -94,6 +103,11 @@ async def test_pod_refuses(pods, behavior, containers, spec, reason):
     [
         ({}, [DECLARES_OTHER], {}),
         ({}, [SLEEPER], {"hostNetwork": True}),
+        ({}, [SLEEPER | post_start("nginx")], {}),
+        ({}, [SLEEPER | post_start("(sleep 0; nginx) &")], {}),
+        ({"exec": [{"command": "*nginx"}]}, [SLEEPER | post_start("nginx")], {}),
+        ({}, [container("server", args=["sleep", "infinity"])], {}),
+        ({}, [script('if [ "$MODE" ]; then exec serve; fi; sleep infinity', "server", image="app")], {}),
         ({"script": "sleep infinity"}, [SLEEPER], {}),
         ({"probes": {"liveness": True}}, [SLEEPER], {}),
         ({"http": OTHER}, [container("server")], {}),
@@ -204,11 +218,105 @@ async def test_described_endpoint_goes_before_one_that_accepts_and_one_that_refu
     await add_service(pods)
     await add_server(pods, SLEEPER, name="a")
     await add_server(pods, name="b")
-    await pods.create(script("sleep infinity"))
+    for name in ("p", "q", "r"):
+        await pods.create(script("sleep infinity"), name=name)
     assert (await execute(pods, "nc -z web 80")).code == 0
-    assert (await execute(pods, "wget -qO- web")).code == 127
+    assert (await execute(pods, "wget -qO- web", name="q")).code == 127
     await add_server(pods, container("described"), name="c")
-    assert await execute(pods, "wget -qO- web") == Execution("fine\n", 0)
+    assert await execute(pods, "wget -qO- web", name="r") == Execution("fine\n", 0)
+
+
+async def add_server_and_sleeper(pods, **spec):
+    await describe(pods, container="described", http=FINE)
+    await add_service(pods, **spec)
+    await add_server(pods, SLEEPER, name="a")
+    await add_server(pods, container("described"), name="b")
+
+
+@pytest.mark.parametrize(
+    ("profile", "spec", "codes"),
+    [
+        ("kubernetes", {}, "0101"),
+        ("kubernetes", {"sessionAffinity": "ClientIP"}, "0000"),
+        ("kubernetes", {"trafficDistribution": "PreferSameZone"}, "0000"),
+        ("kube32", {}, "0000"),
+    ],
+)
+async def test_requests_on_a_linux_node_go_to_all_endpoints_in_turn(profile, spec, codes):
+    async with running_pod_cluster(profile, nodes=3) as pods:
+        await add_server_and_sleeper(pods, **spec)
+        await pods.create(script("sleep infinity"))
+        assert (await execute(pods, FOUR_REQUESTS)).output == codes
+
+
+async def test_requests_do_not_go_to_their_sender(pods):
+    await add_server_and_sleeper(pods)
+    assert (await execute(pods, FOUR_REQUESTS, "server", name="a")).output == "0000"
+
+
+async def test_loop_that_retries_reaches_the_server_on_any_turn(pods):
+    await add_server_and_sleeper(pods)
+    await add_server(pods, SLEEPER, name="c")
+    await add_server(pods, SLEEPER, name="d")
+    await pods.create(script("nc -z web 80; until nc -z web 80; do sleep 2; done"), restartPolicy="Never")
+    await pods.expect_exit("Completed:0", after=6)
+
+
+async def test_loop_that_prints_on_only_some_turns_keeps_printing(pods):
+    await add_server_and_sleeper(pods)
+    await pods.create(script("while true; do wget -qO- web 2>/dev/null; sleep 1; done"), wait=19)
+    assert await pods.read_log() == "fine\n" * 10
+
+
+@pytest.mark.parametrize(("declared", "count"), [([{"containerPort": 80}], 1), ([{"containerPort": 8080}], 0), ([], 0)])
+async def test_connection_to_an_undeclared_port_succeeds_with_an_event(declared, count):
+    async with running_pod_cluster(on_unsimulated="fail") as pods:
+        await add_service(pods)
+        await add_server(pods, container("server", ports=declared))
+        assert await pods.run_once(script("nc -z web 80 && nc -z web 80")) == "Completed:0"
+        notice = (
+            "Container main: its command assumes that a pod of Service default/web listens on port 8080, which it "
+            "does not declare; the simulator cannot check that"
+        )
+        assert await list_notices(pods) == [notice] * count
+
+
+@pytest.mark.parametrize("program", [{}, {"command": ["sh", "-c", "exec serve"]}, {"args": ["sleep", "infinity"]}])
+async def test_probes_of_an_undeclared_port_succeed_with_one_event(pods, program):
+    probes = {"readinessProbe": {"httpGet": {"port": 8080}}, "livenessProbe": {"tcpSocket": {"port": 8080}}}
+    await add_server(pods, DECLARES_OTHER | program | probes, wait=60)
+    assert await is_ready(pods)
+    assert [notice for notice in await list_notices(pods) if "probe" in notice] == [
+        "Container server: its probe of port 8080 is not run: there is no pod network; by default it succeeds, "
+        "although the pod does not declare that port"
+    ]
+
+
+@pytest.mark.parametrize(
+    ("containers", "behavior"),
+    [
+        ([container("server", ports=[{"containerPort": 8080}])], {}),
+        ([container("server")], {}),
+        ([DECLARES_OTHER, container("proxy", ports=[{"containerPort": 8080}])], {}),
+        ([DECLARES_OTHER], {"http": FINE}),
+        ([DECLARES_OTHER], {"probes": {"readiness": True}}),
+    ],
+)
+async def test_probe_of_a_declared_or_described_port_gets_no_event(pods, containers, behavior):
+    await describe(pods, **behavior)
+    await add_server(pods, containers[0] | {"readinessProbe": {"httpGet": {"port": 8080}}}, *containers[1:], wait=60)
+    assert await is_ready(pods)
+    assert await list_notices(pods) == []
+
+
+async def test_daemon_from_a_hook_may_answer_probes_even_in_a_copy(pods):
+    main = container("server", command=["tail", "-f", "/dev/null"], readinessProbe={"tcpSocket": {"port": 8080}})
+    await add_server(pods, main | post_start("nginx"), wait=1)
+    assert await is_ready(pods)
+    async with pods.cluster.copy() as cluster:
+        copy = type(pods)(cluster)
+        await copy.advance(60)
+        assert await is_ready(copy)
 
 
 @pytest.mark.parametrize("profile", ["kube32", "kubernetes"])

@@ -87,18 +87,33 @@ async def test_init_container_waits_for_a_short_name_until_its_service_exists(po
     assert await pods.get_state() == "Running"
 
 
-async def test_wait_for_a_short_name_is_given_up_once_an_operator_may_create_its_service(pods):
+@pytest.mark.parametrize(
+    ("scope", "namespace", "state"),
+    [
+        ("Namespaced", "default", "Completed:0"),
+        ("Cluster", "", "Completed:0"),
+        ("Namespaced", "kube-public", "Running"),
+    ],
+)
+async def test_wait_for_a_short_name_is_given_up_once_an_operator_may_create_its_service(pods, scope, namespace, state):
     names = {"plural": "clusters", "kind": "Cluster"}
     version = {"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": {"type": "object"}}}
-    spec = {"group": "example.com", "scope": "Namespaced", "names": names, "versions": [version]}
+    spec = {"group": "example.com", "scope": scope, "names": names, "versions": [version]}
     definitions = Resource("apiextensions.k8s.io", "v1", "customresourcedefinitions")
     await pods.client.create(definitions, "", {"metadata": {"name": "clusters.example.com"}, "spec": spec})
     await pods.create(initContainers=[script("until nc -z db-rw 80 2>/dev/null; do sleep 2; done", "wait")], wait=60)
     assert await pods.get_state("wait") == "Running"
     database = {"apiVersion": "example.com/v1", "kind": "Cluster", "metadata": {"name": "db"}}
-    await pods.client.create(Resource("example.com", "v1", "clusters"), "default", database)
+    await pods.client.create(Resource("example.com", "v1", "clusters"), namespace, database)
     await pods.advance(2)
-    assert await pods.get_state() == "Running"
+    assert await pods.get_state("wait") == state
+
+
+@pytest.mark.parametrize(("namespace", "code"), [("dev", 127), ("staging", 1)])
+async def test_name_under_a_top_level_domain_may_be_on_the_internet(pods, namespace, code):
+    await pods.client.create(NAMESPACES, "", {"metadata": {"name": namespace}})
+    assert (await run(pods, f"wget https://vendor.{namespace}")).code == code
+    assert (await execute(pods, f"wget https://vendor.{namespace}.svc")).code == 1
 
 
 async def test_wait_for_a_short_name_is_given_up_once_a_node_has_it(pods):
@@ -124,7 +139,9 @@ async def test_short_name_that_may_resolve_elsewhere_is_not_simulated(pods, spec
     ("image", "code"),
     [
         ("busybox", 1),
-        ("busybox:1.29", 1),
+        ("busybox:1.31", 1),
+        ("busybox:1.30.1", 0),
+        ("busybox:1.29", 0),
         ("busybox:1.36.1-musl", 1),
         ("alpine:3.20", 1),
         ("busybox:1.28.4", 0),
@@ -133,9 +150,26 @@ async def test_short_name_that_may_resolve_elsewhere_is_not_simulated(pods, spec
         ("example.com/tools", 0),
     ],
 )
-async def test_nslookup_of_a_short_name_fails_since_busybox_1_29(pods, image, code):
+async def test_nslookup_of_a_short_name_fails_since_busybox_1_31(pods, image, code):
     await add_service(pods)
     assert await run(pods, "nslookup web >/dev/null", image) == Execution("", code)
+
+
+@pytest.mark.parametrize(("tag", "code"), [("1.28", 1), ("1.29", 0), ("1.30", 0), ("1.31", 1)])
+async def test_nslookup_of_a_missing_service_succeeds_in_two_versions(pods, tag, code):
+    assert (await run(pods, "nslookup db", f"busybox:{tag}")).code == code
+
+
+@pytest.mark.parametrize(("tag", "code"), [("1.28", 127), ("1.29", 1), ("1.30", 0), ("1.31", 0)])
+async def test_script_finds_a_short_name_in_the_output_of_nslookup_since_busybox_1_30(pods, tag, code):
+    await add_service(pods)
+    assert (await run(pods, "nslookup web | grep ^Name", f"busybox:{tag}")).code == code
+
+
+async def test_old_nslookup_prints_its_own_format(pods):
+    address = await add_service(pods)
+    result = await run(pods, "nslookup web", "busybox:1.28")
+    assert result.output.endswith(f"\n\nName:      web\nAddress 1: {address} web.default.svc.cluster.local\n")
 
 
 async def test_why_advises_the_full_name_for_nslookup(pods):
@@ -192,6 +226,7 @@ async def test_busybox_clients(pods, command, code, output):
     [
         ("curl -s -XPUT -H 'A: b' --data x web", 0, "fine\n"),
         ("curl -s web/broken", 0, "no\n"),
+        ("curl -sI web/broken | grep 200", 1, ""),
         ("curl -fsS web/broken", 22, "curl: (22) The requested URL returned error: 503\n"),
         ("curl -sI web", 0, "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\n"),
         ("curl -sD - web", 0, "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nfine\n"),
@@ -218,6 +253,21 @@ async def test_curl(pods, command, code, output):
     assert await run(pods, command, CURL) == Execution(output, code)
 
 
+async def test_script_that_finds_the_status_in_a_head_succeeds_with_an_event(pods):
+    await add_website(pods)
+    assert await run(pods, "curl -sI web | grep -c '200 OK'", CURL) == Execution("1\n", 0)
+    (notice,) = await list_notices(pods)
+    assert "assumes that a reply has no header but Content-Length" in notice
+
+
+async def test_loop_waits_for_the_status_in_a_head(pods):
+    await add_website(pods)
+    loop = script("until curl -sI web/broken | grep -q '200 OK'; do sleep 2; done", image=CURL)
+    await pods.create(loop, restartPolicy="Never", wait=101)
+    await pods.set_behavior(match={"container": "server"}, http=[{"port": 8080}])
+    await pods.expect_exit("Completed:0", after=1)
+
+
 async def test_curl_retries_with_a_growing_delay(pods):
     await add_service(pods)
     await pods.create(script("curl --retry 3 --retry-connrefused web", image=CURL), restartPolicy="Never")
@@ -241,6 +291,10 @@ async def test_curl_retries_with_a_growing_delay(pods):
         ("until curl -sv web 2>&1 | grep -q Connected; do sleep 2; done", CURL),
         ("until curl -sv web 2>/tmp/log; grep -q Connected /tmp/log; do sleep 2; done", CURL),
         ('until curl -m "$SECONDS_TO_WAIT" web; do sleep 2; done', CURL),
+        ("curl -si web | grep -i content-type", CURL),
+        ("curl -sD /tmp/head web; grep -i content-type /tmp/head", CURL),
+        ("wget -S --spider web 2>&1 | grep -i content-type", "busybox"),
+        ("until curl -sI web | grep -qi content-type; do sleep 2; done", CURL),
         ("curl 'web/{a,b}'", CURL),
         ("nc -z localhost 80", "busybox"),
         ("nc -z 192.0.2.1 80", "busybox"),

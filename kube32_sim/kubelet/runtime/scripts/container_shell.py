@@ -245,6 +245,9 @@ class ContainerShell:
         # Wait until a probe or hook has ended. If it turned out not to be simulated, it would get two Events.
         if session.result is None and not (session.is_main or scheduled.has_client):
             return
+        # With another value of the variable, the script might have taken a branch that starts a server.
+        if "variable" in session.assumptions and (session.is_main or self._hooks.get(session) == "postStart"):
+            self._owner.note_possible_server(self._record)
         subject = self._describe(scheduled)
         for kind, clauses in session.assumptions.items():
             notice = unsimulated.format_assumption_notice(subject, kind, clauses)
@@ -257,7 +260,8 @@ class ContainerShell:
             return
         subject = f"background process of its {self._describe(scheduled)}"
         self._add_notice(subject, unsimulated.Notice(f"a {subject} is not run: {error}"))
-        # The real process could write to any of the container's files.
+        # The real process could be a server, and write to any of the container's files.
+        self._owner.note_possible_server(self._record)
         self._owner.volumes.forget_written(self._record.attempt.name)
         self._record.forget_files()
 

@@ -106,7 +106,7 @@ def _describe_image(reference: str) -> Image:
         programs=frozenset((*stock.shells, *chain.from_iterable(map(stock.list_utility_paths, utilities)))),
         absent_programs=frozenset(SHELL_NAMES) - shells,
         has_old_bash=stock.has_old_bash(reference),
-        has_strict_nslookup=stock.has_strict_nslookup(reference),
+        nslookup=stock.find_nslookup_version(reference),
         user_names=stock.user_names,
         group_names=stock.group_names,
     )

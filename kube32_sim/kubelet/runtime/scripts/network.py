@@ -1,6 +1,7 @@
 """Decide from the cluster's objects where a script's request leads, as CoreDNS and kube-proxy would."""
 
 import re
+from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
@@ -26,6 +27,12 @@ _DOMAIN = ".svc.cluster.local"
 _ADD_ON_NAMESPACE = "kube-system"
 # `NAME` or `NAME.NAMESPACE`. Resolvers take a word such as `0` or `0x7f000001` for an address.
 _SHORT_NAME = re.compile(r"(?!(\d+|0x[\da-f]+)$)[\w-]+(\.[\w-]+)?")
+# A name such as `vendor.dev` may be on the internet, even if the cluster has a namespace `dev`.
+_COMMON_TOP_LEVEL_DOMAINS = (
+    ".ai", ".app", ".biz", ".ca", ".ch", ".cloud", ".cn", ".co", ".com", ".de", ".dev", ".edu", ".es", ".eu", ".fr",
+    ".gov", ".in", ".info", ".io", ".it", ".jp", ".me", ".net", ".nl", ".online", ".org", ".ru", ".run", ".sh",
+    ".site", ".tech", ".tv", ".uk", ".us", ".xyz",
+)  # fmt: skip
 
 
 class _Endpoint(NamedTuple):
@@ -58,7 +65,19 @@ class _Endpoint(NamedTuple):
         )
 
     def has_name(self, label: str) -> bool:
-        return label in (self.hostname, self.address.replace(".", "-").replace(":", "-"))
+        return label in (self.hostname, self.address_label)
+
+    @property
+    def address_label(self) -> str:
+        return self.address.replace(".", "-").replace(":", "-")
+
+
+class _Backend(NamedTuple):
+    """A pod to which a connection can lead, and what it does on the target port."""
+
+    pod_uid: str
+    port: int
+    answer: PortAnswer
 
 
 @dataclass
@@ -67,23 +86,29 @@ class _Service:
 
     Attributes:
         readers: They are told when its endpoints or their answers may have changed.
-        asked_pods: The UIDs of the pods whose answers the readers have got.
+        answers: The answers that the readers have got, by the pod's UID and then by port.
     """
 
     obj: JsonObject
     endpoints: Sequence[_Endpoint] | None = None
     readers: dict[ContainerNetwork, None] = field(default_factory=dict)
-    asked_pods: set[str] = field(default_factory=set)
+    answers: dict[str, dict[int, PortAnswer]] = field(default_factory=dict)
 
     def notify_readers(self) -> None:
         readers, self.readers = self.readers, {}
-        self.asked_pods.clear()
+        self.answers.clear()
         for reader in readers:
             reader.note_change()
 
     @property
     def is_headless(self) -> bool:
         return bool(self.obj["spec"].get("clusterIP") == "None")
+
+    @property
+    def spreads_requests(self) -> bool:
+        """Whether one client's connections to the cluster IP certainly reach all endpoints."""
+        spec = self.obj["spec"]
+        return spec.get("sessionAffinity") != "ClientIP" and not spec.get("trafficDistribution")
 
     def depends_on(self, stored: StoredObject) -> bool:
         """Return whether a pod or an EndpointSlice belongs to the Service."""
@@ -109,7 +134,7 @@ class ClusterNetwork:
     def __init__(
         self, store: Store, answer_port: Callable[[str, int], PortAnswer], *, computes_endpoints: bool
     ) -> None:
-        self.answer_port = answer_port
+        self._answer_port = answer_port
         self.readers: dict[ContainerNetwork, None] = {}
         self._store = store
         self._computes_endpoints = computes_endpoints
@@ -137,6 +162,12 @@ class ClusterNetwork:
             service.endpoints = list(self._compute_endpoints(service) if is_computed else self._read_slices(service))
         return service.endpoints
 
+    def ask(self, service: _Service, endpoint: _Endpoint, port: int) -> _Backend:
+        answers = service.answers.setdefault(endpoint.pod_uid, {})
+        if port not in answers:
+            answers[port] = self._answer_port(endpoint.pod_uid, port)
+        return _Backend(endpoint.pod_uid, port, answers[port])
+
     def is_unclaimed(self, host: str, namespace: str) -> bool:
         """Return whether a short name that has no Service in a namespace would not resolve on a real cluster either."""
         store = self._store
@@ -144,8 +175,14 @@ class ClusterNetwork:
         if namespace == _ADD_ON_NAMESPACE or store.get(NAMESPACES, namespace) is None or store.get(NODES, host):
             return False
         # The operator of a custom resource, which is not run, may create the Service.
-        names = (crd.name.partition(".") for crd in store.list(CRDS))
-        return not any(store.count_in_namespace((group, plural), namespace) for plural, _, group in names)
+        return not any(self._has_custom_resource(crd, namespace) for crd in store.list(CRDS))
+
+    def _has_custom_resource(self, crd: StoredObject, namespace: str) -> bool:
+        """Return whether an object of a custom type exists in a namespace, or outside any."""
+        plural, _, group = crd.name.partition(".")
+        if self._store.count_in_namespace((group, plural), namespace):
+            return True
+        return self._store.count((group, plural)) > 0 and crd.get_object()["spec"]["scope"] == "Cluster"
 
     def _on_possible_claim(self, event: Event) -> None:
         group, plural = resource = event.stored.group_resource
@@ -154,7 +191,7 @@ class ClusterNetwork:
 
     def outdate_answers(self, pod_uid: str) -> None:
         for service in self._services.values():
-            if pod_uid in service.asked_pods:
+            if pod_uid in service.answers:
                 service.notify_readers()
 
     def remove_reader(self, reader: ContainerNetwork) -> None:
@@ -205,6 +242,8 @@ class ContainerNetwork:
         self._cluster = cluster
         self._owner = owner
         self._node = pod["spec"].get("nodeName")
+        self._pod_uid = pod["metadata"]["uid"]
+        self._turns: Counter[tuple[str, int | None]] = Counter()  # the requests so far, by the Service's UID and port
         resolver = build_resolver(pod)
         uses_cluster_dns = resolver is not None and resolver.servers[:1] == [CLUSTER_DNS]
         self.searches = resolver.searches if resolver and uses_cluster_dns else None
@@ -263,7 +302,7 @@ class ContainerNetwork:
     def _is_unknown_short_name(self, host: str, namespaces: Sequence[str]) -> bool:
         """Return whether a name that has no Service in any of `namespaces` certainly does not resolve."""
         searches_elsewhere = not all(f".{domain}".endswith(".cluster.local") for domain in self.searches or ())
-        if searches_elsewhere or not _SHORT_NAME.fullmatch(host):
+        if searches_elsewhere or not _SHORT_NAME.fullmatch(host) or host.endswith(_COMMON_TOP_LEVEL_DOMAINS):
             return False
         # Read the file itself, because a script may have added the name. It is unknown if it is the node's.
         sandbox = self._owner.record.volumes[SANDBOX_FILES].files
@@ -283,12 +322,15 @@ class ContainerNetwork:
         is_direct = service.is_headless or pod_label is not None  # CoreDNS names the pods of every Service.
         addresses = tuple(each.address for each in ready) if is_direct else _list_cluster_ips(service.obj)
 
+        subject = f"Service {service.obj['metadata']['namespace']}/{get_name(service.obj)}"
+
         def fail(reason: str, *, is_misaddressed: bool = False) -> Destination:
-            subject = f"Service {service.obj['metadata']['namespace']}/{get_name(service.obj)}"
             return Destination(name, addresses, f"{subject}, which {reason}", is_misaddressed=is_misaddressed)
 
         if port is None and addresses:
-            return Destination(name, addresses)
+            domain = f"{get_name(service.obj)}.{service.obj['metadata']['namespace']}{_DOMAIN}"
+            pod_names = tuple(f"{each.hostname or each.address_label}.{domain}" for each in ready)
+            return Destination(name, addresses, reverse_names=pod_names if is_direct else (domain,) * len(addresses))
         port_names = {each["port"]: each.get("name") or "" for each in _list_tcp_ports(service.obj["spec"])}
         if not is_direct and port not in port_names:
             listed = ", ".join(map(str, port_names)) or "none"
@@ -307,27 +349,48 @@ class ContainerNetwork:
             return fail(
                 f"has no ready endpoint on port {port}: no ready pod has a port with the name of its targetPort"
             )
-        target_port, answer = self._choose_answer(service, targets, needs_reply=path is not None)
+        backends = [self._cluster.ask(service, endpoint, target_port) for endpoint, target_port in targets]
+        backend = _find_best_backend(backends, needs_reply=path is not None)
+        rotation = [] if is_direct else self._list_rotation(service, backends, backend)
+        if rotation:
+            backend = self._take_turn(service, port, rotation, backend)
+        answer = backend.answer
+        destination = Destination(name, addresses)
         if answer.refusal is not None:
-            reason = f"leads to port {target_port} of a pod that refuses the connection, because {answer.refusal}"
-            return fail(reason, is_misaddressed=is_direct)
-        if path is None or answer.behavior is None:
-            return Destination(name, addresses)
-        reply = answer.behavior.get_reply(target_port, path)
-        return Destination(name, addresses, response=Response(reply.status, reply.format_head(), reply.body))
+            reason = f"leads to port {backend.port} of a pod that refuses the connection, because {answer.refusal}"
+            destination = fail(reason, is_misaddressed=is_direct)
+        elif answer.is_undeclared:
+            assumption = f"a pod of {subject} listens on port {backend.port}, which it does not declare"
+            destination = Destination(name, addresses, assumption=assumption)
+        elif path is not None and answer.behavior is not None:
+            reply = answer.behavior.get_reply(backend.port, path)
+            destination = Destination(name, addresses, response=Response(reply.status, reply.format_head(), reply.body))
+        # The first request may have gone to the caller itself, and so be an additional turn.
+        return destination._replace(turns=len(backends)) if rotation else destination
 
-    def _choose_answer(
-        self, service: _Service, targets: Sequence[tuple[_Endpoint, int]], *, needs_reply: bool
-    ) -> tuple[int, PortAnswer]:
-        """Return the port and answer of the first pod with a described reply, or else of the first that accepts."""
-        answers = []
-        for endpoint, port in targets:
-            service.asked_pods.add(endpoint.pod_uid)
-            answer = self._cluster.answer_port(endpoint.pod_uid, port)
-            if answer.behavior is not None or (answer.refusal is None and not needs_reply):
-                return port, answer
-            answers.append((port, answer))
-        return next(((port, answer) for port, answer in answers if answer.refusal is None), answers[0])
+    def _list_rotation(self, service: _Service, backends: Sequence[_Backend], best: _Backend) -> list[_Backend]:
+        """Return the backends that get the requests to a cluster IP in turn, or [] if `best` answers for all."""
+        if not (self._owner.features.balances_requests and service.spreads_requests):
+            return []
+        # A Helm test often has the labels of the chart's servers, and would then fail by calling itself.
+        others = [each for each in backends if each.pod_uid != self._pod_uid]
+        if all((each.port, each.answer) == (best.port, best.answer) for each in others):
+            return []
+        return sorted(others, key=lambda each: each is not best)
+
+    def _take_turn(self, service: _Service, port: int | None, rotation: Sequence[_Backend], best: _Backend) -> _Backend:
+        """Count a request, and return its backend. kube-proxy picks one at random, but a test must be repeatable."""
+        key = (service.obj["metadata"]["uid"], port)
+        turn = self._turns[key]
+        self._turns[key] += 1
+        return rotation[turn % len(rotation)] if turn else best
+
+
+def _find_best_backend(backends: Sequence[_Backend], *, needs_reply: bool) -> _Backend:
+    """Return the first backend with a described reply, if one is needed, or else the first that accepts."""
+    accepting = [each for each in backends if each.answer.refusal is None]
+    described = [each for each in accepting if needs_reply and each.answer.behavior is not None]
+    return (described or accepting or backends)[0]
 
 
 def _list_proxy_targets(endpoints: Sequence[_Endpoint], port_name: str) -> list[tuple[_Endpoint, int]]:
