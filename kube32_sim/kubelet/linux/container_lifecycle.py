@@ -4,9 +4,9 @@ from dataclasses import dataclass, field
 from math import inf
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.kubelet.linux import probes
 from kube32_sim.kubelet.linux.images import ensure_image, get_wait_end
 from kube32_sim.kubelet.linux.start_checks.container import check_non_root
+from kube32_sim.kubelet.pods.prober import Prober, begin_probing, find_next_due_time, passes_probes
 from kube32_sim.kubelet.pods.restarts import (
     build_backoff_event,
     compute_next_backoff,
@@ -18,6 +18,7 @@ from kube32_sim.kubelet.runtime.interface import (
     Attempt,
     AttemptPlan,
     ContainerKind,
+    ProbeKind,
     ProbeRequest,
     RuntimeView,
     get_hook,
@@ -28,7 +29,6 @@ from kube32_sim.kubelet.state.pod import (
     PROBE_FIELDS,
     ContainerState,
     PodLifecycleEvent,
-    ProbeState,
     Stop,
     TerminatedState,
     Waiting,
@@ -81,7 +81,7 @@ class ContainerLifecycle:
             return min(
                 _compute_exit(container.running, container.stop, plan)[0],
                 ready_at if ready_at > now else inf,
-                *(probe.due for probe in container.probes if probe.due is not None and not probe.requested),
+                find_next_due_time(container),
             )
         if container.terminated is not None or not may_start:
             return inf
@@ -158,13 +158,8 @@ class ContainerLifecycle:
         return started if started.in_post_start else self._begin_probing(started, attempt, now)
 
     def _begin_probing(self, container: ContainerState, attempt: Attempt, now: float) -> ContainerState:
-        # Readiness and liveness probes begin only after the startup probe, if there is one, has passed.
-        first_kinds = ("startup",) if self.spec.get("startupProbe") else ("readiness", "liveness")
-        scheduled = (
-            self._schedule_first_probe(probe, attempt, now) if probe.kind in first_kinds else probe
-            for probe in container.probes
-        )
-        return self._update_readiness(container._replace(probes=tuple(scheduled)), attempt, now)
+        scheduled = begin_probing(self.spec, container.probes, attempt.started_at, now)
+        return self._update_readiness(container._replace(probes=scheduled), attempt, now)
 
     def _step_running(
         self, container: ContainerState, attempt: Attempt, now: float, *, may_restart: bool
@@ -186,17 +181,17 @@ class ContainerLifecycle:
                 return hooked
         if container.in_post_start:
             return self._step_post_start(container, attempt, now)
-        for index in range(len(container.probes)):
-            probed = self._step_probe(container, attempt, index, now)
-            if probed is not container:
-                return self._update_readiness(probed, attempt, now)
+        if container.probes:
+            requests = self.effects.probe_requests
+            prober = Prober(self.spec, attempt, self.runtime, requests, self.record, self._kill_unhealthy)
+            container = prober.step(container, self._get_plan(attempt), now)
         return self._update_readiness(container, attempt, now)
 
     def _update_readiness(self, container: ContainerState, attempt: Attempt, now: float) -> ContainerState:
         ready = (
             self.kind in ("container", "sidecar")
             and attempt.started_at + self._get_plan(attempt).ready_after <= now
-            and all(probe.passing for probe in container.probes if probe.kind != "liveness")
+            and passes_probes(container)
         )
         return container if ready == container.ready else container._replace(ready=ready)
 
@@ -283,56 +278,10 @@ class ContainerLifecycle:
         sleep = float((pre_stop.get("sleep") or {}).get("seconds") or 0)
         return Stop(signal_at=since + min(sleep, grace), deadline=since + grace)
 
-    def _step_probe(self, container: ContainerState, attempt: Attempt, index: int, now: float) -> ContainerState:
-        """Schedule, request or apply one of a container's probes."""
-        probe = container.probes[index]
-        settings = self.spec[PROBE_FIELDS[probe.kind]]
-        if not _is_probe_active(container, probe):
-            return container if probe.due is None else _with_probe(container, index, probe._replace(due=None))
-        if probe.kind in self._get_plan(attempt).real_time_probes:
-            # Request such a probe at once, because the runtime waits until it is due. Until the runtime has received
-            # the request, it still has the previous answer, which must not count twice.
-            request = ProbeRequest(container.name, probe.kind, probe.due if probe.requested and probe.due else now)
-            if not probe.requested:
-                self.effects.probe_requests.append(request)
-                return _with_probe(container, index, probe._replace(due=now, requested=True))
-            if request in self.effects.probe_requests:
-                return container
-        if probe.due is None:
-            if probes.is_steady(probe, settings, self.runtime.get_probe_result(attempt, probe.kind, None)):
-                return container
-            due = probes.get_next_probe_time(settings, attempt.started_at, now)
-            return _with_probe(container, index, probe._replace(due=due))
-        if probe.due > now:
-            return container
-        result = self.runtime.get_probe_result(attempt, probe.kind, probe.due)
-        if result is None:
-            if probe.requested:
-                return container
-            self.effects.probe_requests.append(ProbeRequest(container.name, probe.kind, probe.due))
-            return _with_probe(container, index, probe._replace(requested=True))
-        if not result.success:
-            outcome = "errored and resulted in unknown state" if result.errored else "failed"
-            self.record("Warning", "Unhealthy", f"{probe.kind.title()} probe {outcome}: {result.output}")
-        probe = probes.apply_result(probe, settings, result.success)
-        container = _with_probe(container, index, probe)
-        if probe.kind != "readiness" and not result.errored and probes.has_failed(probe, settings):
-            return self._kill_unhealthy(container, probe, settings, now)
-        if probe.kind == "startup" and probe.passing:
-            others = (self._schedule_first_probe(other, attempt, now) for other in container.probes[1:])
-            return container._replace(probes=(probe, *others))
-        return container
-
-    def _schedule_first_probe(self, probe: ProbeState, attempt: Attempt, now: float) -> ProbeState:
-        settings = self.spec[PROBE_FIELDS[probe.kind]]
-        return probe._replace(due=max(now, probes.get_first_probe_time(settings, attempt.started_at)))
-
-    def _kill_unhealthy(
-        self, container: ContainerState, probe: ProbeState, settings: JsonObject, now: float
-    ) -> ContainerState:
+    def _kill_unhealthy(self, container: ContainerState, kind: ProbeKind, _message: str, now: float) -> ContainerState:
         outcome = ", will be restarted" if self.should_restart(EXIT_SIGTERM) else ""
-        self.record("Normal", "Killing", f"Container {container.name} failed {probe.kind} probe{outcome}")
-        grace = settings.get("terminationGracePeriodSeconds") or get_grace_period(self.pod)
+        self.record("Normal", "Killing", f"Container {container.name} failed {kind} probe{outcome}")
+        grace = self.spec[PROBE_FIELDS[kind]].get("terminationGracePeriodSeconds") or get_grace_period(self.pod)
         return container._replace(stop=self._build_stop(now, grace))
 
     def record(self, event_type: str, reason: str, message: str) -> None:
@@ -363,14 +312,3 @@ def _compute_exit(attempt: Attempt, stop: Stop | None, plan: AttemptPlan) -> tup
         if killed_at < exits_at:
             return killed_at, EXIT_SIGKILL, ""
     return exits_at, plan.exit_code, plan.reason
-
-
-def _is_probe_active(container: ContainerState, probe: ProbeState) -> bool:
-    """Return whether a probe applies. Only readiness is still probed while a container is being stopped."""
-    if probe.kind != "readiness" and container.stop is not None:
-        return False
-    return container.started != (probe.kind == "startup")
-
-
-def _with_probe(container: ContainerState, index: int, probe: ProbeState) -> ContainerState:
-    return container._replace(probes=(*container.probes[:index], probe, *container.probes[index + 1 :]))

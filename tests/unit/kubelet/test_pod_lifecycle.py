@@ -6,9 +6,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube32_sim.kubelet.linux import probes
 from kube32_sim.kubelet.linux.container_lifecycle import get_grace_period
 from kube32_sim.kubelet.linux.pod_lifecycle import POWER_LOSS_FAILURE, fail_after_power_loss
+from kube32_sim.kubelet.pods import probes
 from kube32_sim.kubelet.pods.transitions import reject_pod
 from kube32_sim.kubelet.runtime.unsimulated import STDIN_ONCE_SECONDS
 from kube32_sim.kubelet.state.pod import AdvanceResult, PodLifecycleEvent, ProbeState, create_pod_state
