@@ -17,7 +17,7 @@ from contextlib import asynccontextmanager
 from dataclasses import replace
 from functools import cached_property, partial
 from typing import Any, Self
-from urllib.parse import quote, urlsplit
+from urllib.parse import quote
 from weakref import WeakSet
 
 import aiohttp
@@ -81,7 +81,7 @@ class HttpClient:
 
     Create it inside a running event loop, and use it as an async context manager or call `close`. Requests raise
     ApiError for an error response, and UnreachableError if there is no valid response. Writes also raise
-    ForeignServerError.
+    ForeignServerError. Credentials are sent only over TLS or to a loopback address, and so no proxy can read them.
 
     Args:
         timeout: Seconds to wait for each response, or None for no limit.
@@ -105,6 +105,8 @@ class HttpClient:
         allow_real_cluster: bool = False,
         on_foreign_server: Callable[[ForeignServerError], None] = lambda error: None,
     ) -> None:
+        if not access.is_confidential:
+            access = access.withhold_credentials()
         self._warn = warn
         self._allow_real_cluster = allow_real_cluster
         self._on_foreign_server = on_foreign_server
@@ -150,9 +152,7 @@ class HttpClient:
 
     @cached_property
     def _proxy(self) -> str | None:
-        access = self._access
-        has_credentials = bool(access.token or access.username or access.exec_plugin or urlsplit(self._base).username)
-        return find_proxy(self._base, os.environ, has_credentials=has_credentials)
+        return find_proxy(self._base, os.environ)
 
     def close_watches(self) -> None:
         """Close all open watches, as if their connections had broken."""
@@ -204,7 +204,7 @@ class HttpClient:
         self._watches.add(response)
         try:
             if response.status != 200:
-                raise _parse_error(response, await _read_body(response))
+                raise self._build_error(response, await _read_body(response))
             yield _read_events(response)
         finally:
             self._watches.discard(response)
@@ -269,7 +269,7 @@ class HttpClient:
         for text in parse_warning_headers(response.headers.getall("Warning", ())):
             self._warn(text)
         if response.status >= 300:
-            raise _parse_error(response, content)
+            raise self._build_error(response, content)
         obj = try_loads_object(content)
         if obj is None:
             raise UnreachableError(f"{method} {self._base}{path}: the response is not a JSON object")
@@ -277,6 +277,13 @@ class HttpClient:
         if path.startswith(_SIM_API_PREFIX) and not isinstance(obj.get("kind"), str):
             raise UnreachableError(f"{method} {self._base}{path}: the response is not from kube32-sim")
         return obj
+
+    def _build_error(self, response: aiohttp.ClientResponse, content: bytes) -> ApiError:
+        error = _parse_error(response, content)
+        if error.code not in (401, 403) or not self._access.has_withheld_credentials:
+            return error
+        note = f"your credentials were not sent, because {self._base} is not encrypted; use the server's https:// URL"
+        return ApiError(error.code, error.reason, f"{error.message} ({note})", error.details, error.headers)
 
     async def _send(
         self,

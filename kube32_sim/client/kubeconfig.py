@@ -20,6 +20,7 @@ from kube32_sim.apimachinery.output.commands import Commands
 from kube32_sim.apimachinery.serializer import yamltext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.atomic_files import ContentCheck, ForeignFileError, check_replaceable, open_atomically
+from kube32_sim.apimachinery.util.hosts import is_loopback, parse_host
 from kube32_sim.apimachinery.util.special_files import describe_special_file
 from kube32_sim.client.exec_credentials import ExecPlugin
 from kube32_sim.options import KUBECONFIG, CommandError, OptionError
@@ -47,6 +48,7 @@ class Access:
         namespace: The default namespace of the kubeconfig context, or "".
         impersonation: The `Impersonate-*` headers to send, some of which may repeat.
         origin: The kubeconfigs and context that the settings were read from, if any.
+        has_withheld_credentials: There were credentials, but they would have been sent unencrypted.
     """
 
     server: str
@@ -62,6 +64,25 @@ class Access:
     exec_plugin: ExecPlugin | None = None
     origin: Commands | None = field(default=None, compare=False)
     impersonation: tuple[tuple[str, str], ...] = ()
+    has_withheld_credentials: bool = False
+
+    @property
+    def is_confidential(self) -> bool:
+        """Whether the network cannot read the requests, because they use TLS or stay on this machine."""
+        scheme, _, rest = self.server.partition("://")
+        return scheme == "https" or is_loopback(parse_host(rest.partition("/")[0]))
+
+    def withhold_credentials(self) -> Access:
+        """Return these settings without credentials. Impersonation stays, because it may limit the user's rights."""
+        address = _build_access_from_url(self.server)
+        has_credentials = bool(self.token or self.username or self.exec_plugin or address.username)
+        return Access(
+            address.server,
+            namespace=self.namespace,
+            origin=self.origin,
+            impersonation=self.impersonation,
+            has_withheld_credentials=self.has_withheld_credentials or has_credentials,
+        )
 
     @property
     def commands(self) -> Commands:
@@ -352,21 +373,25 @@ def read_access(paths: list[Path], context_name: str = "", server: str = "") -> 
         namespace=_get_string(context, "namespace", source),
         impersonation=_read_impersonation(user, source),
     )
-    # Impersonation is kept without the credentials, because it may be what limits the user's rights.
-    anonymous = Access("", namespace=access.namespace, impersonation=access.impersonation)
+    # As in kubectl, static credentials take precedence over the plugin.
+    needs_plugin = user.get("exec") is not None and not (access.token or access.username or access.client_certificate)
+    anonymous = replace(access, has_withheld_credentials=needs_plugin).withhold_credentials()
     if "://" not in access.server:  # kubectl then uses plain HTTP, and sends no credentials.
-        access, user = replace(anonymous, server=f"http://{access.server}", origin=origin), {}
+        access = replace(anonymous, server=f"http://{access.server}")
+        needs_plugin = False
     if server:
         scheme = access.server.partition("://")[0]
         override = _build_access_from_url(server if "://" in server else f"{scheme}://{server}")
         if scheme == "https" and not override.server.startswith("https:"):
-            # Do not send the kubeconfig's credentials in clear text.
-            return replace(anonymous, server=override.server, username=override.username, password=override.password)
+            # These credentials were meant for TLS, so not even a server on this machine gets them.
+            anonymous = replace(anonymous, server=override.server, origin=None)
+            return replace(anonymous, username=override.username, password=override.password)
         access = replace(access, server=override.server, origin=replace(origin, server=override.server))
-    # As in kubectl, static credentials take precedence over the plugin.
-    if user.get("exec") is None or access.token or access.username or access.client_certificate:
+    if not needs_plugin:
         return access
     plugin = ExecPlugin(_read_exec_config(user["exec"], user_dir, source), _build_cluster_info(access, cluster, source))
+    if not access.is_confidential:  # Do not make the user log in for a token that would not be sent.
+        return replace(access, has_withheld_credentials=True)
     plugin.run()  # Fail early, and let an interactive login finish before request timeouts apply.
     return replace(access, exec_plugin=plugin)
 

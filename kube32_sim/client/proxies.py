@@ -15,12 +15,11 @@ _DEFAULT_PORTS = {"http": 80, "https": 443}
 _HOST_AND_PORT = re.compile(r"(\[.*\]|[^:]*):([^:]*)")
 
 
-def find_proxy(server: str, environ: Mapping[str, str], *, has_credentials: bool = False) -> str | None:
+def find_proxy(server: str, environ: Mapping[str, str]) -> str | None:
     """Return the URL of the proxy for a server's URL, or None to connect directly.
 
     Raises:
-        ValueError: The proxy cannot be used, or could read the credentials. The message leaves out its URL, which may
-            hold a password.
+        ValueError: The proxy cannot be used. The message leaves out its URL, which may hold a password.
     """
     url = urlsplit(server)
     variable = f"{url.scheme.upper()}_PROXY"
@@ -31,11 +30,6 @@ def find_proxy(server: str, environ: Mapping[str, str], *, has_credentials: bool
     exemptions = _read_variable(environ, "NO_PROXY").lower().split(",")
     if any(_matches(entry.strip(), url.hostname, port) for entry in exemptions):
         return None
-    if has_credentials and url.scheme == "http":  # Even an https:// proxy gets such a request itself, not a tunnel.
-        raise ValueError(
-            f"refusing to send credentials through ${variable} unencrypted; "
-            f"use the server's https:// URL, or add {url.hostname} to $NO_PROXY"
-        )
     if "://" not in proxy:
         proxy = f"http://{proxy}"
     if not _is_http_url(proxy):

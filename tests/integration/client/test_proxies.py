@@ -1,7 +1,6 @@
 """Reach a server through a proxy. Both listen on the loopback interface, and no name is ever resolved."""
 
 import asyncio
-import json
 from collections.abc import AsyncIterator
 from contextlib import closing, suppress
 from dataclasses import replace
@@ -13,15 +12,12 @@ from aiohttp import connector, web
 from aiohttp.test_utils import RawTestServer
 
 from kube32_sim.client import UnreachableError
-from kube32_sim.client.exec_credentials import ExecPlugin
 from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import Access
 from tests.support.ports import reserve_port
 from tests.support.webhook import certificates
 
 HOST = "cluster.invalid"
-EXEC_VERSION = "client.authentication.k8s.io/v1beta1"
-CREDENTIAL = json.dumps({"apiVersion": EXEC_VERSION, "kind": "ExecCredential", "status": {"token": "secret"}})
 
 
 class Proxy:
@@ -98,24 +94,6 @@ async def test_password_of_the_proxy_goes_to_the_proxy(
     monkeypatch.setenv("HTTPS_PROXY", f"http://ann:p%40ss@127.0.0.1:{proxy.port}")
     assert await read_authorization(access) == "Bearer for-the-server"
     assert "Proxy-Authorization: Basic YW5uOnBAc3M=\r\n" in proxy.heads[0]
-
-
-@pytest.mark.parametrize(
-    "fields",
-    [
-        {"token": "secret"},
-        {"username": "ann", "password": "secret"},
-        {"server": f"http://ann:secret@{HOST}:6443"},
-        {"exec_plugin": ExecPlugin({"apiVersion": EXEC_VERSION, "command": "echo", "args": [CREDENTIAL]}, {})},
-    ],
-)
-async def test_credentials_for_a_plain_server_never_reach_the_proxy(
-    proxy: Proxy, monkeypatch: pytest.MonkeyPatch, fields: dict[str, object]
-) -> None:
-    monkeypatch.setenv("HTTP_PROXY", f"127.0.0.1:{proxy.port}")
-    with pytest.raises(UnreachableError, match=rf"add {HOST} to \$NO_PROXY"):
-        await read_authorization(replace(Access(f"http://{HOST}:6443"), **fields))
-    assert proxy.heads == []
 
 
 async def test_netrc_is_not_read(proxy: Proxy, access: Access, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:

@@ -75,7 +75,3 @@ def test_unusable_proxy_is_an_error_without_its_password(proxy: str) -> None:
     with pytest.raises(ValueError, match=r"^\$HTTPS_PROXY is not an http:// or https:// URL") as caught:
         find_proxy("https://api.example", {"HTTPS_PROXY": proxy})
     assert "secret" not in str(caught.value)
-
-
-def test_credentials_may_go_directly_to_an_exempt_plain_server() -> None:
-    assert find_proxy("http://api.example", {"HTTP_PROXY": PROXY, "NO_PROXY": "example"}, has_credentials=True) is None
