@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import inspect
 from annotationlib import Format
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from functools import partial
@@ -128,6 +128,27 @@ def start_cluster(
     has_default_clock = inherits_default and not settings["clock"] and "clock" not in merge_markers(markers)
     clusters.append(FixtureCluster(fixture, handle, running, title, has_default_clock))
     return clusters[-1]
+
+
+@contextmanager
+def excuse_closed_writes(config: pytest.Config, was_killed: Callable[[], bool]) -> Iterator[None]:
+    """Drop the warnings about closed connections from a block that ends a script, which may have been about to read."""
+    earlier = [(entry, entry.engine.handler.closed_write_warning) for entry in config.stash.get(CLUSTERS, ())]
+    yield
+    if was_killed():
+        for entry, warning in earlier:
+            if not entry.running.is_closed:
+                entry.running.run(_read_waiting_connections())
+            entry.engine.handler.closed_write_warning = warning
+
+
+async def _read_waiting_connections() -> None:
+    from kube32_sim.apimachinery.util.tasks import yield_to_loop
+
+    # The loop needs one round each to accept a connection, create its transport, connect the protocol and read. Allow
+    # twice as many, because event loops differ.
+    for _ in range(8):
+        await yield_to_loop()
 
 
 @contextmanager

@@ -194,6 +194,9 @@ def pytest_runtest_teardown(item: pytest.Item, nextitem: pytest.Item | None) -> 
         entry.engine.programs.unskipped_code.clear()
         texts += map(entry.running.operations.reword_hints, request_log.pop_warnings())
         texts += entry.pop_ineffective_calls()
+        if warning := entry.engine.handler.closed_write_warning:
+            entry.engine.handler.closed_write_warning = None
+            texts.append(warning)
         # The clusters of --kube32-cluster and --kube32-kind may still be running after the last test.
         if entry.running.is_closed or nextitem is None:
             # If a fault rule matched no request, the test has passed without exercising the failure that it is about.

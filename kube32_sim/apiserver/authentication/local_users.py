@@ -1,11 +1,8 @@
-"""Tell whether a loopback connection comes from another user of this machine, by asking Linux who owns its socket.
-
-See sock_diag(7). This keeps out mistakes and curiosity, but not a determined user, who can write through a connection
-that is closed before the server looks at it.
-"""
+"""Tell who owns the client's end of a loopback connection, by asking Linux. See sock_diag(7)."""
 
 import _socket
 import struct
+from asyncio import BaseTransport
 from contextlib import suppress
 from functools import lru_cache
 from typing import Any
@@ -16,10 +13,17 @@ OTHER_USER_DENIAL = (
     "this simulator belongs to another user of this machine; start your own on another port, or have its owner pass "
     "--allow-anonymous (in Python, allow_anonymous=True; in pytest's settings, kube32_allow_anonymous = true)"
 )
+CLOSED_DENIAL = (
+    "the client closed its connection without waiting for the response, so the simulator cannot tell which user of "
+    "this machine sent the request; make the client read the response, or pass --allow-anonymous (in Python, "
+    "allow_anonymous=True; in pytest's settings, kube32_allow_anonymous = true)"
+)
 _AF_NETLINK = 16
 _NETLINK_SOCK_DIAG = 4
 _SOCK_DIAG_BY_FAMILY = 20
 _NLM_F_REQUEST = 1
+_TCP_INFO = 11  # The first byte of this socket option is the state.
+_ESTABLISHED = b"\x01"
 _ALL_STATES = 0xFFFF_FFFF
 _LOOPBACK_INTERFACE = 1  # With 0, the kernel would miss a socket that is bound to the device, as by `curl --interface`.
 _NO_COOKIE = b"\xff" * 8
@@ -35,7 +39,7 @@ def list_trusted_users() -> tuple[int, ...]:
 
 
 class LocalUsers:
-    """Looks up the owners of connections. On a system that cannot tell, no connection is another user's."""
+    """Looks up the owners of connections. On a system that cannot tell, every connection is admitted."""
 
     def __init__(self) -> None:
         # A test may have replaced `socket.socket`, and isolation inspects what that class sends.
@@ -50,23 +54,28 @@ class LocalUsers:
         if self._netlink is not None:
             self._netlink.close()
 
-    def is_other_user(self, client: tuple[Any, ...] | None, server: tuple[Any, ...] | None) -> bool:
-        """Return whether the client's end of a connection belongs to neither the server's user nor root.
+    def find_denial(self, transport: BaseTransport) -> str | None:
+        """Return why a new connection is refused, or None if it belongs to the server's user or to root.
 
-        A socket that its client has closed has no owner, and can read nothing. The user's own scripts may send a
-        request and close at once, so the answer is then no. So it is if the kernel does not know the socket, as under
-        WSL's mirrored network.
+        A socket that its client has closed or reset has no owner, so any user could have sent what it holds. A live
+        connection whose other end the kernel does not know, as under WSL's mirrored network, is admitted.
         """
-        if self._netlink is None or not client or not server:
-            return False
+        if self._netlink is None:
+            return None
+        client, server = transport.get_extra_info("peername"), transport.get_extra_info("sockname")
+        if not client or not server:  # A reset has removed the addresses.
+            return CLOSED_DENIAL
         before, after = _build_request(client[0], server)
-        try:
+        with suppress(OSError, struct.error):  # The reply that reports an error may be shorter.
             self._netlink.send(before + client[1].to_bytes(2) + after)
             message_type, uid, inode = _REPLY.unpack(self._netlink.recv(_REPLY.size))
-        except OSError, struct.error:  # The reply that reports an error may be shorter.
-            return False
-        has_owner = message_type == _SOCK_DIAG_BY_FAMILY and inode != 0
-        return has_owner and uid not in self._trusted
+            if message_type == _SOCK_DIAG_BY_FAMILY:
+                if inode == 0:
+                    return CLOSED_DENIAL
+                return None if uid in self._trusted else OTHER_USER_DENIAL
+        # The kernel forgets a client's socket at a reset, and soon after a close. Our own end still shows either.
+        state = transport.get_extra_info("socket").getsockopt(_socket.IPPROTO_TCP, _TCP_INFO, 1)
+        return None if state == _ESTABLISHED else CLOSED_DENIAL
 
 
 @lru_cache(maxsize=16)

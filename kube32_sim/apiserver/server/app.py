@@ -84,7 +84,13 @@ class _LimitEnforcingServer(web.Server):
             request_factory=build_request_factory(handler, clock, limits.max_request_body_bytes),
             handler_cancellation=True,
         )
-        self._tracker = ConnectionTracker(limits, handler.rejections, local_users, plain_errors=handler.plain_errors)
+        self._tracker = ConnectionTracker(
+            limits,
+            handler.rejections,
+            local_users,
+            plain_errors=handler.plain_errors,
+            on_closed_write=handler.note_closed_write,
+        )
         url = limits.max_url_bytes
         headers = limits.max_header_bytes
         self._settings: dict[str, Any] = {

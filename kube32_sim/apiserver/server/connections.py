@@ -5,8 +5,9 @@ of the first byte of a later request. TCP keepalive detects dead peers.
 """
 
 import asyncio
+import re
 import socket
-from collections.abc import Coroutine, Iterable
+from collections.abc import Callable, Coroutine, Iterable
 from contextlib import suppress
 from http import HTTPStatus
 from typing import Any, cast
@@ -16,7 +17,7 @@ from aiohttp.http_exceptions import BadHttpMessage, InvalidHeader, LineTooLong
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apiserver.authentication.local_users import LocalUsers
+from kube32_sim.apiserver.authentication.local_users import CLOSED_DENIAL, LocalUsers
 from kube32_sim.apiserver.endpoints.responses import BLANK_DATE, build_error_response
 from kube32_sim.apiserver.filters.rejections import RejectionCounter
 from kube32_sim.apiserver.server.acceptor import TLS_HANDSHAKE
@@ -27,6 +28,7 @@ MAX_HEADERS = 256
 # These are Go's defaults. TCP_KEEPALIVE is what macOS calls TCP_KEEPIDLE.
 KEEPALIVE_OPTIONS = (("TCP_KEEPIDLE", 15), ("TCP_KEEPALIVE", 15), ("TCP_KEEPINTVL", 15), ("TCP_KEEPCNT", 9))
 _END_OF_HEADERS = b"\r\n\r\n"
+_WRITE_REQUEST = re.compile(rb"(?:POST|PUT|PATCH|DELETE) [!->@-~]{1,300}")  # without its query
 _TLS_REMEDY = (
     "give the client an http:// URL. If it only speaks HTTPS, use --tls-self-signed (in Python, tls_self_signed=True), "
     "and give it the token and the certificate authority from the kubeconfig"
@@ -36,12 +38,20 @@ _TLS_REMEDY = (
 class ConnectionTracker:
     """Tracker that counts a server's connections and enforces their header timeout.
 
-    With `local_users`, each connection finds out whether it comes from another user of this machine.
+    With `local_users`, each connection finds out whether it comes from another user of this machine. If it was closed
+    too early to tell, `on_closed_write` gets the method and path of the write that it holds.
     """
 
     def __init__(
-        self, limits: Limits, rejections: RejectionCounter, local_users: LocalUsers | None, *, plain_errors: bool
+        self,
+        limits: Limits,
+        rejections: RejectionCounter,
+        local_users: LocalUsers | None,
+        *,
+        plain_errors: bool,
+        on_closed_write: Callable[[str], None],
     ) -> None:
+        self.on_closed_write = on_closed_write
         self.local_users = local_users
         self.plain_errors = plain_errors
         self.limits = limits
@@ -85,14 +95,14 @@ class Connection(web.RequestHandler):
         "_in_request",
         "_max_header_bytes",
         "_received_tls_handshake",
+        "denial",
         "has_ended",
-        "is_from_other_user",
     )
 
     def __init__(self, manager: web.Server, connections: ConnectionTracker, **settings: Any) -> None:
         super().__init__(manager, **settings)
         self.has_ended = False
-        self.is_from_other_user = False
+        self.denial: str | None = None  # why this connection gets only the public paths
         self._connections = connections
         self._max_header_bytes = connections.limits.max_header_bytes
         self._header_bytes = 0
@@ -105,8 +115,7 @@ class Connection(web.RequestHandler):
         super().connection_made(transport)
         connections = self._connections
         if connections.local_users is not None:
-            client, server = transport.get_extra_info("peername"), transport.get_extra_info("sockname")
-            self.is_from_other_user = connections.local_users.is_other_user(client, server)
+            self.denial = connections.local_users.find_denial(transport)
         connections.count += 1
         connections.expect_headers(self)
         if connections.count > connections.limits.max_connections:
@@ -128,6 +137,9 @@ class Connection(web.RequestHandler):
             if self._body is None and data.startswith(TLS_HANDSHAKE):
                 self._received_tls_handshake = True
                 self._connections.rejections.log_limit("TLS handshake on a plain HTTP port", _TLS_REMEDY)
+            # The handler could not report this, because the end of the connection may cancel it before it begins.
+            if self.denial is CLOSED_DENIAL and (write := _WRITE_REQUEST.match(data)):
+                self._connections.on_closed_write(write[0].decode())
             self._scan_headers(data)
             if self._header_bytes > self._max_header_bytes:
                 self.reject(_build_too_large_error(431, "request headers", self._max_header_bytes, "max_header_bytes"))

@@ -24,7 +24,7 @@ from kube32_sim.apimachinery.util.metrics import stopwatch
 from kube32_sim.apimachinery.warning_log import WarningLog
 from kube32_sim.apiserver.authentication import impersonation
 from kube32_sim.apiserver.authentication.authenticator import Authenticator
-from kube32_sim.apiserver.authentication.local_users import OTHER_USER_DENIAL
+from kube32_sim.apiserver.authentication.local_users import CLOSED_DENIAL
 from kube32_sim.apiserver.authorization import (
     authorize,
     authorize_create_on_update,
@@ -159,6 +159,8 @@ class ApiHandler:
         self.observer: RequestObserver | None = None
         self.warning_log: WarningLog | None = None
         """If set, receives the warnings that are sent to clients."""
+        self.closed_write_warning: str | None = None
+        """Describes the first write that was refused for its closed connection since this was last reset."""
         self.last_request_time = -inf  # on the monotonic real clock
         self.anonymous_denial = ""
         """If set, why requests without credentials are forbidden, whatever RBAC grants."""
@@ -179,6 +181,13 @@ class ApiHandler:
         for wrap in reversed(self._middleware):
             handler = wrap(handler, endpoint, target)
         return handler
+
+    def note_closed_write(self, request_line: str) -> None:
+        """Warn about a write whose client has left, because it may be the user's own script, and gets no response."""
+        subject = f"{request_line} was refused"
+        self.closed_write_warning = self.closed_write_warning or f"{subject}: {CLOSED_DENIAL}"
+        if self.warning_log is not None:
+            self.warning_log.warn(CLOSED_DENIAL, subject=subject)
 
     def __call__(self, request: web.BaseRequest) -> Awaitable[web.StreamResponse]:
         if self.observer is None or not isinstance(request, BufferedRequest):  # It may be older than the observer.
@@ -232,8 +241,8 @@ class ApiHandler:
             self.authenticator.origins.check(request)
             return serve_file(request, path, self._cluster_id)
         is_public = info.kind in ("health", "version")
-        if cast("Connection", request.protocol).is_from_other_user and not is_public:
-            raise _build_denial_error(OTHER_USER_DENIAL, info, attributes)
+        if (connection_denial := cast("Connection", request.protocol).denial) and not is_public:
+            raise _build_denial_error(connection_denial, info, attributes)
         user = self.authenticator.authenticate(request)
         for find_denial in self.denials:
             if denial := find_denial(user):

@@ -23,6 +23,7 @@ import kube32_sim
 from kube32_sim.apimachinery.mock_defenses.unmocked import timedelta
 from kube32_sim.apimachinery.util.durations import format_duration, to_seconds
 from kube32_sim.apimachinery.util.usage_errors import UsageValueError
+from kube32_sim.testing.clusters import excuse_closed_writes
 from kube32_sim.testing.isolation.plugin import ensure_isolation
 from kube32_sim.testing.options import add_warning
 from kube32_sim.testing.shared_clock.channels import name_end, send_without_delay
@@ -239,22 +240,27 @@ class RunningScript:
         """Send SIGTERM, kill the script after 30 seconds of cluster time, and return once it has ended."""
         try:
             if self._begin_stop():
-                self._terminate()
-                with self._driver.allow_skipping():
-                    if not self._has_ended.wait(GRACE_PERIOD):
-                        self._ending = f"was killed, because it was still running {GRACE_PERIOD:g}s after SIGTERM"
-                        add_warning(
-                            self._config, f"the program {self.name} {self._ending}; make it exit at that signal"
-                        )
+                with excuse_closed_writes(self._config, self._was_killed):
+                    self._terminate()
+                    with self._driver.allow_skipping():
+                        has_ended = self._has_ended.wait(GRACE_PERIOD)
+                if not has_ended:
+                    self._ending = f"was killed, because it was still running {GRACE_PERIOD:g}s after SIGTERM"
+                    add_warning(self._config, f"the program {self.name} {self._ending}; make it exit at that signal")
         finally:
             self.kill()
 
     def kill(self) -> None:
         """Kill the script and its children, and return once it has ended."""
         if self._begin_stop():
-            self._kill_processes()
-            self._process.wait()
+            with excuse_closed_writes(self._config, lambda: True):
+                self._kill_processes()
+                self._process.wait()
             self.check()
+
+    def _was_killed(self) -> bool:
+        """Return whether a signal has ended the script, and not its own handler."""
+        return (self._process.poll() or 0) < 0
 
     def _begin_stop(self) -> bool:
         """Record the failures up to now, excuse any later exit, and return whether the script is running."""

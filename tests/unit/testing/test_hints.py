@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from kube32_sim.apiserver.authentication.local_users import OTHER_USER_DENIAL
+from kube32_sim.apiserver.authentication.local_users import CLOSED_DENIAL, OTHER_USER_DENIAL
 from kube32_sim.apiserver.filters.idle import BUSY_WARNING
 from kube32_sim.testing.hints import replace_flags, reword_hints
 from tests.support.servers import CLONE
@@ -82,5 +82,6 @@ def test_every_message_that_suggests_a_flag_of_serve_is_reworded() -> None:
     remedies = [reword_hints(text) for text in messages if not re.search(r"^--|--[\w-]+[:)]", text)]
     remedies.remove(BUSY_WARNING)  # It names a member of `limits`, for which `reword_hints` has no wording.
     remedies.remove(OTHER_USER_DENIAL)  # Its remedy is for another user's simulator, so it names every form.
+    remedies.remove(CLOSED_DENIAL)  # So does this one, whose sender is unknown.
     still_with_flags = [text for text in remedies if replace_flags(text) != text]
     assert still_with_flags == [], "write `use --flag VALUE`, or add the wording to testing/hints.py"

@@ -4,22 +4,21 @@ Only root can create another user's socket. So most tests make the server trust 
 other user.
 """
 
+import json
 import os
 import socket
 import struct
 import sys
-from collections.abc import Iterator
-from contextlib import closing
 
 import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.apiserver.authentication import local_users
-from kube32_sim.apiserver.authentication.local_users import LocalUsers
 from kube32_sim.client import CONFIG_MAPS
 from kube32_sim.client.http import HttpClient
 from kube32_sim.cluster.engine import Engine
 from kube32_sim.testing.kubelet_checks import runner
+from tests.support.handles import run_in_cluster
 from tests.support.objects import namespaced_config_map
 from tests.support.wire import request_once
 
@@ -33,18 +32,6 @@ UNUSED_UID = 54321
 @pytest.fixture
 def trust_nobody(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(local_users, "list_trusted_users", tuple)
-
-
-@pytest.fixture
-def users(trust_nobody: None) -> Iterator[LocalUsers]:
-    with closing(LocalUsers()) as users:
-        yield users
-
-
-@pytest.fixture
-def listener() -> Iterator[socket.socket]:
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        yield listener
 
 
 def get_status(client: socket.socket, address: tuple[str, int]) -> int:
@@ -119,23 +106,89 @@ def test_root_is_trusted_by_another_users_server(monkeypatch) -> None:
     assert local_users.list_trusted_users() == (UNUSED_UID, 0)
 
 
-def test_client_that_can_still_read_has_an_owner(users, listener) -> None:
-    with socket.socket() as client:
-        client.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, b"lo")
-        client.connect(listener.getsockname())
-        client.shutdown(socket.SHUT_WR)
-        assert users.is_other_user(client.getsockname(), listener.getsockname())
+def send_write(port: int, name: str) -> socket.socket:
+    """Send a request to create a ConfigMap. A server in the caller's event loop cannot accept it meanwhile."""
+    body = json.dumps(namespaced_config_map(name))
+    head = f"POST {CONFIG_MAPS_PATH} HTTP/1.0\r\nHost: localhost\r\nContent-Type: application/json\r\n"
+    client = socket.create_connection(("127.0.0.1", port), timeout=30)
+    client.sendall(f"{head}Content-Length: {len(body)}\r\n\r\n{body}".encode())
+    return client
+
+
+def close(client: socket.socket, *, is_reset: bool) -> None:
+    client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", is_reset, 0))
+    client.close()
+
+
+@pytest.fixture
+def denials(monkeypatch: pytest.MonkeyPatch) -> list[str | None]:
+    """The decision about each connection. Its client has left, and may do so before a handler could tell."""
+    found, find = [], local_users.LocalUsers.find_denial
+
+    def record(*args: object) -> str | None:
+        found.append(find(*args))
+        return found[-1]
+
+    monkeypatch.setattr(local_users.LocalUsers, "find_denial", record)
+    return found
 
 
 @pytest.mark.parametrize("is_reset", [False, True])
-def test_closed_connection_is_not_another_users(users, listener, is_reset) -> None:
-    with socket.create_connection(listener.getsockname()) as client:
-        address = client.getsockname()
-        client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", is_reset, 0))
-    assert not users.is_other_user(address, listener.getsockname())
+def test_write_on_a_closed_connection_is_refused_with_one_warning(caplog, denials, is_reset) -> None:
+    async def send_and_leave() -> None:
+        for number in range(20):
+            close(send_write(cluster.port, f"lost-{number}"), is_reset=is_reset)
+
+    with Cluster(nodes=0) as cluster:
+        run_in_cluster(cluster, send_and_leave())
+        with send_write(cluster.port, "kept") as client:
+            assert client.recv(12) == b"HTTP/1.0 201"
+        assert [each["metadata"]["name"] for each in cluster.list("configmaps") if "lost" in str(each)] == []
+    assert denials == [local_users.CLOSED_DENIAL] * 20 + [None]
+    (warning,) = caplog.messages
+    assert warning.startswith(f"POST {CONFIG_MAPS_PATH} was refused: the client closed its connection")
+    assert "read the response" in warning
 
 
-def test_system_that_cannot_tell_admits_everyone(trust_nobody, listener, monkeypatch) -> None:
+async def test_allow_anonymous_admits_a_closed_connection(caplog) -> None:
+    async with Engine(nodes=0, clock="virtual", allow_anonymous=True) as cluster:
+        send_write(cluster.port, "sent").close()
+        await request_once(cluster.port, "GET", "/version")
+        assert (await cluster.client.list(CONFIG_MAPS, "default", field_selector="metadata.name=sent")).items
+    assert caplog.messages == []
+
+
+async def test_closed_probe_or_read_gets_no_warning(caplog) -> None:
+    async with Engine(nodes=0, clock="virtual") as cluster:
+        for data in (b"", f"GET {SECRETS} HTTP/1.0\r\n\r\n".encode()):
+            with socket.create_connection(("127.0.0.1", cluster.port)) as client:
+                client.sendall(data)
+        await request_once(cluster.port, "GET", "/version")
+    assert caplog.messages == []
+
+
+async def test_client_that_can_still_read_has_an_owner(denials) -> None:
+    async with Engine(nodes=0, clock="virtual") as cluster:
+        with socket.socket() as client:
+            client.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, b"lo")
+            client.connect(("127.0.0.1", cluster.port))
+            client.shutdown(socket.SHUT_WR)
+            await request_once(cluster.port, "GET", "/version")
+    assert denials == [None, None]
+
+
+async def test_client_that_the_kernel_does_not_know_is_admitted_only_while_it_is_connected(
+    trust_nobody, denials, monkeypatch
+) -> None:
+    build_request = local_users._build_request
+    monkeypatch.setattr(local_users, "_build_request", lambda _, server: build_request("127.0.0.99", server))
+    async with Engine(nodes=0, clock="virtual") as cluster:
+        send_write(cluster.port, "lost").close()
+        assert (await request_once(cluster.port, "GET", SECRETS)).status == 200
+    assert denials == [local_users.CLOSED_DENIAL, None]
+
+
+async def test_system_that_cannot_tell_admits_everyone(trust_nobody, monkeypatch) -> None:
     monkeypatch.setattr(local_users, "_NETLINK_SOCK_DIAG", 999)
-    with closing(LocalUsers()) as users, socket.create_connection(listener.getsockname()) as client:
-        assert not users.is_other_user(client.getsockname(), listener.getsockname())
+    async with Engine(nodes=0, clock="virtual") as cluster:
+        assert (await request_once(cluster.port, "GET", SECRETS)).status == 200
