@@ -59,6 +59,7 @@ def create_scheduler(options: ServeOptions, profile: Profile, store: Store) -> S
     )
     scheduler = build_scheduler(algorithm, options.reconcile_interval)
     scheduler.writes_sparse_status = profile.kubelet.writes_sparse_status
+    scheduler.keeps_tied_pods = profile.traits.keeps_tied_pods
     scheduler.follow(store)
     return scheduler
 

@@ -4,6 +4,8 @@ A factory imports its controller when it is called, because a cluster runs only 
 needs most of those that have triggers.
 """
 
+from dataclasses import replace
+
 from kube32_controllers.common.event_ttl import EventTTLController
 from kube32_controllers.common.garbage_collector import GarbageCollector
 from kube32_controllers.common.namespace import NamespaceController
@@ -42,6 +44,7 @@ from kube32_sim.apimachinery.group_resources import (
     VOLUMES,
 )
 from kube32_sim.apis.core.node_ttl import has_sufficient_ttl
+from kube32_sim.apis.core.taints import UNREACHABLE
 from kube32_sim.apis.csi import MIGRATED_SOURCES
 from kube32_sim.apis.kube32 import GROUP as KUBE32_GROUP
 from kube32_sim.apis.kube32 import I2C_DEVICES, I2C_LABEL_PREFIX
@@ -115,7 +118,10 @@ def _create_kube32_node_lifecycle(context: ControllerContext) -> Controller:
     from kube32_controllers.kube32.node_lifecycle import NodeLifecycleController
 
     return NodeLifecycleController(
-        context.clock.now, context.node_timeouts, trusts_ready_reports=context.options.strict
+        context.clock.now,
+        context.node_timeouts,
+        traits=context.options.traits,
+        trusts_ready_reports=context.options.strict,
     )
 
 
@@ -152,13 +158,13 @@ def _create_ingress(context: ControllerContext) -> Controller:
 def _create_deployment(context: ControllerContext) -> Controller:
     from kube32_controllers.upstream.deployment.controller import DeploymentController
 
-    return DeploymentController()
+    return DeploymentController(context.options.traits.workloads)
 
 
 def _create_replica_set(context: ControllerContext) -> Controller:
     from kube32_controllers.upstream.replicaset import ReplicaSetController
 
-    return ReplicaSetController()
+    return ReplicaSetController(context.options.traits.workloads)
 
 
 def _create_replication_manager(context: ControllerContext) -> Controller:
@@ -170,21 +176,23 @@ def _create_replication_manager(context: ControllerContext) -> Controller:
 def _create_stateful_set(context: ControllerContext) -> Controller:
     from kube32_controllers.upstream.statefulset.controller import StatefulSetController
 
-    return StatefulSetController()
+    return StatefulSetController(context.options.traits.workloads)
 
 
 def _create_daemonset(context: ControllerContext) -> Controller:
-    from kube32_controllers.upstream.daemonset.controller import DaemonSetController, SelfBindingDaemonSetController
+    from kube32_controllers.upstream.daemonset.controller import DaemonSetController
 
-    # Daemon pods select their node by affinity, which kube32's scheduler ignores. Kestrel would refuse many of them,
-    # for their host ports.
-    return SelfBindingDaemonSetController() if context.has_board_scheduler else DaemonSetController()
+    traits = context.options.traits
+    rules = traits.workloads
+    if context.scheduler is not None and not context.scheduler.honors_node_constraints:
+        rules = replace(rules, pins_daemons_by_hostname=True)  # This scheduler would ignore a pin by node affinity.
+    return DaemonSetController(rules, cleans_up_deleted_nodes=traits.keeps_tied_pods)
 
 
 def _create_upstream_job(context: ControllerContext) -> Controller:
     from kube32_controllers.upstream.job.controller import UpstreamJobController
 
-    return UpstreamJobController()
+    return UpstreamJobController(context.options.traits.workloads)
 
 
 def _create_ttl_after_finished(context: ControllerContext) -> Controller:
@@ -202,7 +210,9 @@ def _create_cron_job(context: ControllerContext) -> Controller:
 def _create_autoscaler(context: ControllerContext) -> Controller:
     from kube32_controllers.upstream.autoscaler.controller import AutoscalerController
 
-    return AutoscalerController(context.table, create_usage_reader, is_reporting_usage)
+    return AutoscalerController(
+        context.table, create_usage_reader, is_reporting_usage, rules=context.options.traits.workloads
+    )
 
 
 def _create_node_monitor(context: ControllerContext) -> Controller:
@@ -232,7 +242,8 @@ def _create_node_taint(context: ControllerContext) -> Controller:
 def _create_taint_eviction(context: ControllerContext) -> Controller:
     from kube32_controllers.upstream.node_lifecycle import TaintEvictionController
 
-    return TaintEvictionController()
+    # kube32's node lifecycle controller unbinds the pods of a lost node, so they must not be deleted.
+    return TaintEvictionController(ignored_key=UNREACHABLE if context.options.traits.unbinds_lost_pods else None)
 
 
 def _create_endpoints(context: ControllerContext) -> Controller:
@@ -789,7 +800,7 @@ CONTROLLERS = (
     ),
     ControllerDescriptor(
         name="pod-garbage-collector",
-        create=lambda context: PodGarbageCollector(),
+        create=lambda context: PodGarbageCollector(keeps_tied_pods=context.options.traits.keeps_tied_pods),
         aliases=("pod-garbage-collector-controller", "podgc"),
         service_account="pod-garbage-collector",
         interval=lambda context: CHECK_PERIOD,

@@ -34,6 +34,7 @@ from kube32_sim.options.parsers import StoreConfig, WebhookRoutes, parse_store_u
 from kube32_sim.options.profiles import SCHEDULER_PROFILES
 from kube32_sim.options.serve import KUBECONFIG, SERVE_OPTIONS, OptionKeywords, ServeOptions
 from kube32_sim.options.traits import KUBE32_TRAITS, KUBERNETES_TRAITS, Traits
+from kube32_sim.options.workloads import UPSTREAM_WORKLOADS, WorkloadRules
 
 __all__ = [
     "BASELINE",
@@ -57,6 +58,7 @@ __all__ = [
     "RENEWALS_PER_LEASE",
     "SCHEDULER_PROFILES",
     "SERVE_OPTIONS",
+    "UPSTREAM_WORKLOADS",
     "CommandError",
     "EtcdTlsOptions",
     "Firmware",
@@ -70,6 +72,7 @@ __all__ = [
     "StoreConfig",
     "Traits",
     "WebhookRoutes",
+    "WorkloadRules",
     "format_choices",
     "format_flag_name",
     "format_invalid_value",

@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 
 from kube32_sim.options.traits import KUBE32_TRAITS, Traits
+from kube32_sim.options.workloads import WorkloadRules
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -58,7 +59,25 @@ RELEASE_0_2 = replace(
     name="0.2",
     version="0.2.0",
     grace_period=None,
-    traits=replace(KUBE32_TRAITS, has_upstream_workloads=True, evicts_for_any_taint=True),
+    traits=replace(
+        KUBE32_TRAITS,
+        has_upstream_workloads=True,
+        workloads=WorkloadRules(
+            counts_terminating_pods=True,
+            freezes_paused_deployments=True,
+            deletes_finished_replicas=True,
+            adds_deployment_as_owner=True,
+            replaces_unready_outdated_pods=True,
+            pins_daemons_by_hostname=True,
+            counts_only_bound_daemons=True,
+            forgives_deleted_job_pods=True,
+            announces_job_success=False,
+            shrinks_without_all_readings=False,
+        ),
+        keeps_tied_pods=True,
+        marks_lost_pods_not_ready=True,
+        evicts_for_any_taint=True,
+    ),
 )
 
 FIRMWARES = {firmware.name: firmware for firmware in (BASELINE, RELEASE_0_1, RELEASE_0_2)}

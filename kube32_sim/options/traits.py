@@ -2,6 +2,8 @@
 
 from dataclasses import dataclass
 
+from kube32_sim.options.workloads import UPSTREAM_WORKLOADS, WorkloadRules
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Traits:
@@ -12,8 +14,12 @@ class Traits:
         has_upstream_workloads: Kubernetes' workload controllers run. So Deployments have ReplicaSets, rollouts wait
             for ready pods, failed pods are replaced, and DaemonSets honor taints. There are also StatefulSets,
             CronJobs and autoscalers.
+        workloads: The settings of those controllers.
         times_nodes_by_lease: A node fails when its own Lease expires, and loses its taints when that is renewed.
         unbinds_lost_pods: The pods of a lost node return to Pending and keep their UIDs, instead of being deleted.
+        keeps_tied_pods: The pod of a StatefulSet or DaemonSet stays on a lost or deleted node, until its kubelet has
+            stopped it or a user forces its deletion.
+        marks_lost_pods_not_ready: The pods of a lost node stop being ready, long before they are evicted.
         limits_zone_evictions: Evictions slow down or stop in a zone in which many nodes have failed.
         evicts_for_any_taint: Every NoExecute taint evicts pods, and not only that of a lost node.
         computes_endpoints: Endpoints and EndpointSlices are computed when they are read, and no controller writes them.
@@ -22,8 +28,11 @@ class Traits:
 
     has_firmware: bool
     has_upstream_workloads: bool
+    workloads: WorkloadRules = UPSTREAM_WORKLOADS
     times_nodes_by_lease: bool
     unbinds_lost_pods: bool
+    keeps_tied_pods: bool
+    marks_lost_pods_not_ready: bool
     limits_zone_evictions: bool
     evicts_for_any_taint: bool
     computes_endpoints: bool
@@ -35,6 +44,8 @@ KUBERNETES_TRAITS = Traits(
     has_upstream_workloads=True,
     times_nodes_by_lease=False,
     unbinds_lost_pods=False,
+    keeps_tied_pods=False,
+    marks_lost_pods_not_ready=True,
     limits_zone_evictions=True,
     evicts_for_any_taint=True,
     computes_endpoints=False,
@@ -46,6 +57,8 @@ KUBE32_TRAITS = Traits(
     has_upstream_workloads=False,
     times_nodes_by_lease=True,
     unbinds_lost_pods=True,
+    keeps_tied_pods=False,
+    marks_lost_pods_not_ready=False,
     limits_zone_evictions=False,
     evicts_for_any_taint=False,
     computes_endpoints=True,

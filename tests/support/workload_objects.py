@@ -146,7 +146,7 @@ class FakeLister:
 
 def reconcile_daemonset(daemonset, pods, nodes, *args, **kwargs):
     """Call the upstream controller's function of this name with the summaries of `pods`."""
-    summaries = list(map(daemonsets.DaemonSetController.summarize, pods))
+    summaries = list(map(daemonsets.DaemonSetController().summarize, pods))
     return daemonsets.reconcile_daemonset(
         daemonset, summaries, daemonsets.find_daemon_nodes(daemonset, nodes), *args, **kwargs
     )

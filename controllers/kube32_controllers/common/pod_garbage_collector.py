@@ -11,6 +11,7 @@ from heapq import nsmallest
 
 from kube32_controllers.common.util.pod_conditions import build_disruption_condition, with_condition
 from kube32_controllers.common.util.pod_control import get_creation_time
+from kube32_controllers.common.util.unbinding import is_tied_pod
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, ObjectRef
@@ -90,11 +91,12 @@ def _rank_for_deletion(pod: JsonObject) -> _Rank:
 
 
 class PodGarbageCollector(Controller):
-    """Deletes pods that no kubelet or owner will clean up."""
+    """Deletes pods that no kubelet or owner will clean up. `Traits` explains `keeps_tied_pods`."""
 
     watches = (PODS, NODES)
 
-    def __init__(self, terminated_threshold: int = TERMINATED_POD_THRESHOLD) -> None:
+    def __init__(self, terminated_threshold: int = TERMINATED_POD_THRESHOLD, *, keeps_tied_pods: bool = False) -> None:
+        self._keeps_tied_pods = keeps_tied_pods
         self._terminated_threshold = terminated_threshold
         self._missing_since: dict[str, float] = {}  # by node name
         self._finished: dict[tuple[str, str], _Rank] = {}  # by namespace and name; omits terminating pods
@@ -145,7 +147,10 @@ class PodGarbageCollector(Controller):
             return ReconcileResult()
         since = min(now, self._missing_since.get(rest, now))  # the clock can go back
         self._missing_since[rest] = since
-        result = plan_orphaned_pod_cleanup(lister.list_by_field(PODS, "spec.nodeName", rest), since, now)
+        pods = lister.list_by_field(PODS, "spec.nodeName", rest)
+        if self._keeps_tied_pods:
+            pods = [pod for pod in pods if not is_tied_pod(pod)]
+        result = plan_orphaned_pod_cleanup(pods, since, now)
         if result == ReconcileResult():  # No pods are left to wait for.
             self._missing_since.pop(rest, None)
         return result

@@ -162,6 +162,7 @@ class Scheduler(SweepingController):
         on_preemption: Called with a pod and its victims, just before they are evicted.
         preemptions: The history of each pending pod that has preempted others, by its UID.
         writes_sparse_status: The condition of an unschedulable pod has only the fields that kube32 writes.
+        keeps_tied_pods: See `Traits`.
     """
 
     watches: tuple[Resource, ...] = (PODS, NODES)
@@ -177,6 +178,7 @@ class Scheduler(SweepingController):
         self.on_preemption: Callable[[PodInfo, list[JsonObject]], None] = lambda info, victims: None
         self.preemptions: dict[str, PreemptionHistory] = {}
         self.writes_sparse_status = False
+        self.keeps_tied_pods = False
         self._interval = interval
         self._is_held_back: Callable[[JsonObject], bool] = lambda pod: False
         self._attempt_counts: dict[Attempt, int] = {}

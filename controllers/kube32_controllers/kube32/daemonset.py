@@ -17,7 +17,9 @@ from kube32_controllers.common.util.daemons import (
     build_creation_cause,
     build_deletion_cause,
     compute_max_unavailable,
+    get_node_pinned_by_hostname,
     match_pod_spec,
+    pin_by_hostname,
 )
 from kube32_controllers.common.util.pod_control import (
     BURST,
@@ -41,7 +43,6 @@ from kube32_sim.apimachinery.util.causes import build_cause_ref
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.client import DAEMONSETS, NODES, PODS, Resource
 from kube32_sim.client.runtime.controller import Action, Lister, ReconcileResult, build_object_reference
-from kube32_sim.scheduler.cache import HOSTNAME_LABEL
 
 TOLERATED_TAINTS = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")  # tolerated indefinitely
 
@@ -72,9 +73,8 @@ def build_pod(daemonset: JsonObject, reference: JsonObject, node: str) -> JsonOb
     labels = {HASH_LABEL: compute_revision_hash(daemonset)}
     pod = build_pod_from_template(daemonset["spec"]["template"], reference, f"{daemonset['metadata']['name']}-", labels)
     spec = pod["spec"]
-    spec["nodeSelector"] = {**spec.get("nodeSelector", {}), HOSTNAME_LABEL: node}
+    pin_by_hostname(spec, node)
     spec["tolerations"] = _build_tolerations(spec.get("tolerations", []))
-    spec.pop("nodeName", None)
     return pod
 
 
@@ -86,10 +86,6 @@ def _build_tolerations(existing: Sequence[JsonObject]) -> list[JsonObject]:
 
 def _is_node_failure_toleration(toleration: JsonObject) -> bool:
     return toleration.get("key") in TOLERATED_TAINTS and toleration.get("effect") == "NoExecute"
-
-
-def _get_target_node(pod: JsonObject) -> str:
-    return str(pod["spec"].get("nodeSelector", {}).get(HOSTNAME_LABEL) or pod["spec"].get("nodeName", ""))
 
 
 def reconcile_daemonset(
@@ -182,7 +178,9 @@ class Kube32DaemonSetController(Kube32WorkloadController):
     kind = "DaemonSet"
     watches = (DAEMONSETS, PODS, NODES)
     summarize = staticmethod(
-        partial(summarize_workload_pod, get_owner=get_controller_or_first_owner, get_target_node=_get_target_node)
+        partial(
+            summarize_workload_pod, get_owner=get_controller_or_first_owner, get_target_node=get_node_pinned_by_hostname
+        )
     )
 
     def __init__(self, *, honors_constraints: bool = False) -> None:

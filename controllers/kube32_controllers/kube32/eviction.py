@@ -1,14 +1,14 @@
 """Evict the pods of an unreachable node as kube32 does.
 
 When a pod's toleration of `node.kubernetes.io/unreachable:NoExecute` expires, the pod is unbound and rescheduled
-rather than deleted. No other taint causes evictions.
+rather than deleted.
 """
 
 from math import inf
 
 from kube32_controllers.common.node_monitor import COMPONENT
 from kube32_controllers.common.util.pod_conditions import build_disruption_condition
-from kube32_controllers.common.util.unbinding import UNBIND, build_unbound_pod, is_daemon_pod
+from kube32_controllers.common.util.unbinding import UNBIND, build_unbound_pod, may_unbind
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, ObjectRef
@@ -18,14 +18,12 @@ from kube32_sim.client import PODS
 from kube32_sim.client.runtime.controller import Action, Delete, Emit, Update, build_object_reference
 
 
-def is_eviction_exempt(pod: JsonObject) -> bool:
-    """Return whether the pod belongs to a DaemonSet, or has finished and is not being deleted."""
-    return is_daemon_pod(pod) or (is_finished(pod) and not is_terminating(pod))
-
-
-def compute_eviction_time(pod: JsonObject, time_added: float) -> float:
+def compute_eviction_time(pod: JsonObject, time_added: float, *, keeps_tied_pods: bool = False) -> float:
     """Return the Unix time at which to evict the pod, or infinity for never."""
-    return inf if is_eviction_exempt(pod) else time_added + compute_tolerated_seconds(pod)
+    is_settled = is_finished(pod) and not is_terminating(pod)
+    if is_settled or not may_unbind(pod, keeps_tied_pods=keeps_tied_pods):
+        return inf
+    return time_added + compute_tolerated_seconds(pod)
 
 
 def build_evicted_pod(pod: JsonObject, reason: str, message: str, now: str) -> JsonObject:

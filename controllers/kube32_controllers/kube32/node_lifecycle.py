@@ -1,6 +1,7 @@
 """Mark and taint nodes that stop renewing their Lease, and restore them when they resume, as kube32 does.
 
 lease expires           Ready=Unknown, taint unreachable:NoSchedule with timeAdded, event NodeNotReady
+                        since 0.2, also Ready=False for its pods
 + eviction delay        taint unreachable:NoExecute with timeAdded
 + pod's toleration      eviction (see `eviction`)
 lease is renewed        both taints removed, event NodeReady
@@ -18,11 +19,13 @@ from kube32_controllers.common.node_monitor import (
     build_unknown_status_update,
     is_marked_unknown,
 )
+from kube32_controllers.common.util.pod_conditions import build_pod_condition_update
 from kube32_controllers.kube32.eviction import build_eviction_actions, compute_eviction_time
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, parse_optional_time, parse_time
 from kube32_sim.apimachinery.meta import find_condition
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause
+from kube32_sim.apis.core.pod.state import find_true_ready_condition, is_terminating
 from kube32_sim.apis.core.taints import NO_EXECUTE, NO_SCHEDULE, UNREACHABLE
 from kube32_sim.client import NODES
 from kube32_sim.client.runtime.controller import (
@@ -30,6 +33,7 @@ from kube32_sim.client.runtime.controller import (
     Patch,
     ReconcileResult,
 )
+from kube32_sim.options import KUBE32_TRAITS, Traits
 
 
 def find_unreachable_taint(node: JsonObject, effect: str) -> JsonObject | None:
@@ -96,25 +100,48 @@ def _get_toleration_start(taint: JsonObject | None, due: float) -> float:
     return due if added < due < added + 1 else added
 
 
-def _plan_pod_actions(observed: NodeObservation, added: float, now: float) -> tuple[tuple[Action, ...], float]:
-    """Return the actions for the evictions that are due on an unreachable node, and the time of the next eviction.
+def _plan_pod_actions(
+    observed: NodeObservation, added: float, now: float, traits: Traits
+) -> tuple[tuple[Action, ...], float]:
+    """Return the actions for the pods of an unreachable node, and the time of the next eviction.
 
     Tolerations are counted from the Unix time `added`. The returned time is infinity if no eviction is pending.
     """
     actions: list[Action] = []
     next_eviction = inf
     name = observed.node["metadata"]["name"]
-    due = [(compute_eviction_time(pod, added), pod) for pod in observed.pods]
+    due = [(compute_eviction_time(pod, added, keeps_tied_pods=traits.keeps_tied_pods), pod) for pod in observed.pods]
     for when, pod in sorted(due, key=lambda entry: entry[0]):
         if when <= now:
             actions += build_eviction_actions(pod, name, "EvictionByNodeLifecycleController", now)
         else:
             next_eviction = min(next_eviction, when)
+            if traits.marks_lost_pods_not_ready:
+                actions += _plan_loss_of_readiness(pod, name, now)
     return tuple(actions), next_eviction
 
 
+def _plan_loss_of_readiness(pod: JsonObject, node: str, now: float) -> tuple[Action, ...]:
+    """Return the update that takes a pod of an unreachable node out of its Services, if it still counts as ready."""
+    ready = find_true_ready_condition(pod)
+    if ready is None or is_terminating(pod):
+        return ()
+    condition = ready | {
+        "status": "False",
+        "reason": "NodeNotReady",
+        "message": f"node {node} has not renewed its Lease",
+        "lastTransitionTime": format_rfc3339(now),
+    }
+    return (build_pod_condition_update(pod, condition),)
+
+
 def reconcile_node(
-    observed: NodeObservation, eviction_timeout: float, now: float, *, trusts_ready_reports: bool = False
+    observed: NodeObservation,
+    eviction_timeout: float,
+    now: float,
+    *,
+    traits: Traits = KUBE32_TRAITS,
+    trusts_ready_reports: bool = False,
 ) -> ReconcileResult:
     """Compute the actions for a node and the time of its next check.
 
@@ -144,7 +171,7 @@ def reconcile_node(
     if not has_unreachable_taint(node) or not (unknown or trusts_ready_reports):
         actions.append(build_status_event(node, "NodeNotReady", "Warning", " (lease not renewed)"))
     added = _get_toleration_start(taints.get(NO_EXECUTE), due)
-    pod_actions, next_eviction = _plan_pod_actions(observed, added, now)
+    pod_actions, next_eviction = _plan_pod_actions(observed, added, now, traits)
     requeue_at = next_eviction if NO_EXECUTE in taints else due
     return ReconcileResult((*actions, *pod_actions), None if requeue_at == inf else requeue_at)
 
@@ -153,9 +180,15 @@ class NodeLifecycleController(NodeMonitorBase):
     """Taints the nodes whose Lease has expired, and evicts their pods. `reconcile_node` has the rules."""
 
     def __init__(
-        self, now: Callable[[], float], timeouts: NodeTimeouts | None = None, *, trusts_ready_reports: bool = False
+        self,
+        now: Callable[[], float],
+        timeouts: NodeTimeouts | None = None,
+        *,
+        traits: Traits = KUBE32_TRAITS,
+        trusts_ready_reports: bool = False,
     ) -> None:
         super().__init__(now, timeouts)
+        self._traits = traits
         self._trusts_ready_reports = trusts_ready_reports
 
     def forecast_taint_time(self, node: JsonObject, now: float) -> float:
@@ -170,8 +203,14 @@ class NodeLifecycleController(NodeMonitorBase):
         # A renewal without a status report leaves the condition as it is, so the Lease may have expired again since.
         return max(now if lost_at is None else lost_at, self.get_expiry(node)) + self._timeouts.eviction
 
+    def forecast_eviction_time(self, pod: JsonObject, tainted_at: float) -> float:
+        """Return the Unix time of a pod's eviction, or infinity, if its node is tainted NoExecute at `tainted_at`."""
+        return compute_eviction_time(pod, tainted_at, keeps_tied_pods=self._traits.keeps_tied_pods)
+
     def _is_down(self, node: JsonObject) -> bool:
         return is_marked_unknown(node) or has_unreachable_taint(node)
 
     def _reconcile_node(self, observed: NodeObservation, now: float) -> ReconcileResult:
-        return reconcile_node(observed, self._timeouts.eviction, now, trusts_ready_reports=self._trusts_ready_reports)
+        return reconcile_node(
+            observed, self._timeouts.eviction, now, traits=self._traits, trusts_ready_reports=self._trusts_ready_reports
+        )

@@ -21,7 +21,7 @@ from kube32_controllers.common.scheduler import (
     build_unschedulable_condition,
 )
 from kube32_controllers.common.util.pod_conditions import with_condition
-from kube32_controllers.common.util.unbinding import UNBIND, build_unbound_pod, is_daemon_pod
+from kube32_controllers.common.util.unbinding import UNBIND, build_unbound_pod, may_unbind
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.apimachinery.meta import get_namespaced_name
 from kube32_sim.apimachinery.types import JsonObject
@@ -120,10 +120,12 @@ class Kube32Scheduler(BoardScheduler):
     def _plan_reclaim(self, pod: JsonObject, now: str) -> tuple[Action, ...]:
         """Return the actions that unbind a pod from a missing node and mark the pod as unschedulable.
 
-        Return no actions if the node exists, or if the pod is terminating or belongs to a DaemonSet.
+        Return no actions if the node exists, or if the pod is terminating or must stay on it.
         """
         node = pod["spec"]["nodeName"]
-        if node in self.cache.table.nodes or is_terminating(pod) or is_daemon_pod(pod):
+        if node in self.cache.table.nodes or is_terminating(pod):
+            return ()
+        if not may_unbind(pod, keeps_tied_pods=self.keeps_tied_pods):
             return ()
         # kube32's message says why the pod, with its nodeName still set, fits on none of the existing nodes.
         spec = self.cache.read_pod(pod).requirements.spec

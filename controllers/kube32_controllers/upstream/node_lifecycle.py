@@ -316,19 +316,20 @@ class TaintEvictionController(Controller):
 
     As in Kubernetes, a pod's deadline is set once, and later changes to taints or tolerations do not move it. It is
     canceled if the node loses all NoExecute taints, or if the pod tolerates them forever. A pod that does not tolerate
-    one of them at all is evicted at once.
+    one of them at all is evicted at once. The taint with the key `ignored_key` is left to another controller.
     """
 
     watches = (NODES, PODS)
 
-    def __init__(self) -> None:
+    def __init__(self, *, ignored_key: str | None = None) -> None:
+        self._ignored_key = ignored_key
         # These are the pods of each tainted node, by UID, with a reference that outlives the pod.
         self._deadlines: dict[str, dict[str, tuple[_Deadline, JsonObject]]] = {}
         self._untainted: set[str] = set()  # nodes in `_deadlines` that have had no NoExecute taint in the meantime
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         name = get_name(obj) if resource == NODES else obj["spec"].get("nodeName")
-        if resource == NODES and _list_no_execute_taints(obj):
+        if resource == NODES and self._list_taints(obj):
             return (name,)
         if name not in self._deadlines:
             return ()
@@ -347,7 +348,7 @@ class TaintEvictionController(Controller):
         kept = {} if was_untainted else old
         new: dict[str, tuple[_Deadline, JsonObject]] = {}
         actions: list[Action] = []
-        if taints := _list_no_execute_taints(node):
+        if taints := self._list_taints(node):
             self._deadlines[key] = new
         out_of_service = not is_node_ready(node) and has_out_of_service_taint(node)
         requeue_at = inf
@@ -376,14 +377,17 @@ class TaintEvictionController(Controller):
     def forecast_eviction_time(self, pod: JsonObject, node: JsonObject, unreachable_at: float, now: float) -> float:
         """Return the Unix time of a pod's eviction, or infinity, if its node is also tainted at `unreachable_at`."""
         known, _ = self._deadlines.get(get_name(node), {}).get(pod["metadata"]["uid"], (None, None))
-        time = _compute_deadline(pod, _list_no_execute_taints(node), known, now).time
+        time = _compute_deadline(pod, self._list_taints(node), known, now).time
+        if self._ignored_key == UNREACHABLE:
+            return time
         if time < inf and is_tolerated({"key": UNREACHABLE, "effect": NO_EXECUTE}, pod["spec"].get("tolerations")):
             return time
         return min(time, unreachable_at + compute_tolerated_seconds(pod))
 
-
-def _list_no_execute_taints(node: JsonObject) -> list[JsonObject]:
-    return [taint for taint in _get_taints(node) if taint["effect"] == NO_EXECUTE]
+    def _list_taints(self, node: JsonObject) -> list[JsonObject]:
+        """Return the taints of a node for which this controller evicts pods."""
+        taints = (taint for taint in _get_taints(node) if taint["effect"] == NO_EXECUTE)
+        return [taint for taint in taints if taint["key"] != self._ignored_key]
 
 
 def _compute_deadline(pod: JsonObject, taints: Iterable[JsonObject], known: _Deadline | None, now: float) -> _Deadline:

@@ -5,9 +5,9 @@ Follows `pkg/controller/replicaset` and `pkg/controller/replication` of Kubernet
 
 from collections import Counter
 from collections.abc import Iterable
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
-from kube32_controllers.common.util.ownership import MIN_AGE, PodSetController
+from kube32_controllers.common.util.ownership import MIN_AGE, PodSetController, is_controlled_by
 from kube32_controllers.common.util.pod_control import (
     BURST,
     build_pod_creation,
@@ -21,18 +21,42 @@ from kube32_controllers.common.util.pod_control import (
 from kube32_controllers.common.util.pod_states import PodState
 from kube32_controllers.common.util.pod_summaries import WorkloadPod, list_available_times
 from kube32_controllers.common.util.status import build_status_patch
+from kube32_controllers.upstream.deployment.replica_sets import compute_max_total_replicas
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
-from kube32_sim.apimachinery.meta import get_controller_of
+from kube32_sim.apimachinery.meta import get_controller_of, get_namespaced_name, omit_fields
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
 from kube32_sim.apis.core.pod.state import is_active, is_terminating
-from kube32_sim.client import REPLICA_SETS, REPLICATION_CONTROLLERS
+from kube32_sim.client import DEPLOYMENTS, REPLICA_SETS, REPLICATION_CONTROLLERS, Resource
 from kube32_sim.client.runtime.controller import Action, Lister, Patch, ReconcileResult, build_object_reference
 from kube32_sim.client.runtime.groups import Groups
+from kube32_sim.options import UPSTREAM_WORKLOADS, WorkloadRules
 
 REPLICA_FAILURE = "ReplicaFailure"  # condition type, set while the API rejects pod creations or deletions
 MAX_BACKOFF = 300  # seconds
 _PHASE_ORDER = {"Unknown": 1, "Running": 2}
+# The seconds for which a finished pod stays, under `WorkloadRules.deletes_finished_replicas`.
+FIRST_RETRY_DELAY = 2.0
+MAX_RETRY_DELAY = 60.0
+
+
+@dataclass(slots=True)
+class _RetryBackoff:
+    """The delay before a ReplicaSet replaces finished pods. It cannot be derived from them, because it deletes them."""
+
+    generation: tuple[str, int]  # with the ReplicaSet's UID
+    delay: float = FIRST_RETRY_DELAY
+    retry_at: float | None = None
+
+    def take_turn(self, now: float) -> bool:
+        """Start the delay unless it is running, and return whether it has ended. The next one is then twice as long."""
+        if self.retry_at is None:
+            self.retry_at = now + self.delay
+        if now < self.retry_at:
+            return False
+        self.retry_at = None
+        self.delay = min(MAX_RETRY_DELAY, 2 * self.delay)
+        return True
 
 
 class ReplicaSetController(PodSetController):
@@ -43,9 +67,25 @@ class ReplicaSetController(PodSetController):
     api_version = "apps/v1"
     kind = "ReplicaSet"
 
+    def __init__(self, rules: WorkloadRules = UPSTREAM_WORKLOADS) -> None:
+        super().__init__()
+        self._rules = rules
+        self._backoffs: dict[str, _RetryBackoff] = {}
+        self._follows_deployment = rules.counts_terminating_pods or rules.freezes_paused_deployments
+        if self._follows_deployment:
+            self.watches += (DEPLOYMENTS,)
+
+    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+        if resource != DEPLOYMENTS:
+            return super().map_to_keys(resource, obj, lister)
+        # The Deployment also changes when a pod of another of its ReplicaSets is gone, because its status counts them.
+        replica_sets = lister.list_owned(self.resource, obj["metadata"]["uid"])
+        return [get_namespaced_name(item) for item in replica_sets if item["spec"]["replicas"]]
+
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         owner = get_workload(self.resource, key, lister)
         if owner is None:
+            self._backoffs.pop(key, None)
             return ReconcileResult()
         pods = self.group_pods(owner, lister, now)
         unselected = self.select_pods(pods, lambda pod: pod.is_active and not pod.is_selected)
@@ -53,31 +93,81 @@ class ReplicaSetController(PodSetController):
         if claims := self.build_pod_ownership_patches(owner, list(filter(is_active, orphans)), mismatched, now):
             return ReconcileResult(claims)
 
-        active = pods.count(lambda pod: pod.is_active)
         unavailable = self.select_pods(pods, lambda pod: pod.is_active and pod.awaits_availability)
         due = list_available_times(unavailable, owner["spec"].get("minReadySeconds", 0))
         due += [get_creation_time(pod) + MIN_AGE for pod in mismatched]  # when they can be released
-        missing = 0 if is_terminating(owner) else owner["spec"]["replicas"] - active
-        actions: list[Action] = []
-        if missing > 0:
-            finished = self.select_pods(pods, lambda pod: pod.is_finished and not pod.is_terminating)
-            delayed, retry_at = _compute_replacement_backoff(finished, now)
-            due.append(retry_at)
-            unbound = pods.count(lambda pod: pod.is_active and not pod.is_bound)
-            budget = compute_creation_budget(owner, owner["spec"]["replicas"], pods=active, unbound=unbound)
-            # Subtract last, or a large ReplicaSet would replace rejected pods without ever backing off.
-            count = min(missing, budget.pods) - delayed
-            actions = self._plan_pod_creations(owner, active, count, budget.rejection)
-        elif missing < 0:
-            ranked = rank_for_deletion(
-                _filter_active(self.list_pods(owner, lister)), self._list_related_pods(owner, lister), now
-            )
-            actions = self._plan_pod_deletions(owner, active, ranked[: min(-missing, BURST)])
+        missing = 0 if is_terminating(owner) else owner["spec"]["replicas"] - pods.count(lambda pod: pod.is_active)
+        actions, retry_at = self._plan_pod_changes(owner, pods, missing, lister, now)
+        due.append(retry_at)
         counts = self._count_pods(owner, pods)
         status = self._build_status_patch(owner, counts, "FailedCreate" if missing > 0 else "FailedDelete", now)
         if actions or status.patch:  # Even an empty patch is needed to report a failed action.
             actions.append(status)
         return self.pace_replacements(owner, ReconcileResult(tuple(actions), find_earliest_after(now, due)), now)
+
+    def _plan_pod_changes(
+        self, owner: JsonObject, pods: Groups[PodState], missing: int, lister: Lister, now: float
+    ) -> tuple[list[Action], float | None]:
+        """Return the creations and deletions for a number of missing pods, and the time at which a backoff ends."""
+        deployment = _find_deployment(owner, lister) if self._follows_deployment else None
+        if self._rules.freezes_paused_deployments and deployment and deployment["spec"].get("paused"):
+            return [], None
+        active = pods.count(lambda pod: pod.is_active)
+        actions: list[Action] = []
+        delayed = 0
+        retry_at = None
+        if self._rules.deletes_finished_replicas:
+            finished = self._select_finished(pods)
+            retry_at = self._compute_retry_time(owner, pods, is_needed=bool(finished) and missing > 0, now=now)
+            delayed = 0 if retry_at is None else min(len(finished), missing)
+            actions += self._plan_pod_deletions(owner, "Finished", active, finished[delayed:][:BURST])
+        elif missing > 0:
+            delayed, retry_at = _compute_replacement_backoff(self._select_finished(pods), now)
+        if missing > 0:
+            unbound = pods.count(lambda pod: pod.is_active and not pod.is_bound)
+            budget = compute_creation_budget(owner, owner["spec"]["replicas"], pods=active, unbound=unbound)
+            count = min(missing, budget.pods)
+            if self._rules.counts_terminating_pods:
+                count = min(count, self._count_free_places(owner, deployment, lister, now))
+            # Subtract last, or a large ReplicaSet would replace rejected pods without ever backing off.
+            actions += self._plan_pod_creations(owner, active, count - delayed, budget.rejection)
+        elif missing < 0:
+            ranked = rank_for_deletion(
+                _filter_active(self.list_pods(owner, lister)), self._list_related_pods(owner, lister), now
+            )
+            actions += self._plan_pod_deletions(owner, "ScaledDown", active, ranked[: min(-missing, BURST)])
+        return actions, retry_at
+
+    def _select_finished(self, pods: Groups[PodState]) -> list[WorkloadPod]:
+        return self.select_pods(pods, lambda pod: pod.is_finished and not pod.is_terminating)
+
+    def _compute_retry_time(
+        self, owner: JsonObject, pods: Groups[PodState], *, is_needed: bool, now: float
+    ) -> float | None:
+        """Return until when finished pods keep their places, or None if they do not. This advances the backoff."""
+        key = get_namespaced_name(owner)
+        if not is_needed:
+            if pods.count(lambda pod: pod.is_active and pod.is_available) >= owner["spec"]["replicas"]:
+                self._backoffs.pop(key, None)
+            elif key in self._backoffs:
+                self._backoffs[key].retry_at = None
+            return None
+        generation = owner["metadata"]["uid"], owner["metadata"].get("generation", 0)
+        backoff = self._backoffs.get(key)
+        if backoff is None or backoff.generation != generation:
+            backoff = self._backoffs[key] = _RetryBackoff(generation)
+        return None if backoff.take_turn(now) else backoff.retry_at
+
+    def _count_free_places(self, owner: JsonObject, deployment: JsonObject | None, lister: Lister, now: float) -> int:
+        """Return how many more pods may exist, given that a terminating pod still holds its board's memory and pins."""
+        if deployment is None:
+            places = owner["spec"]["replicas"]
+            replica_sets: Iterable[JsonObject] = (owner,)
+        else:
+            places = compute_max_total_replicas(deployment)
+            replica_sets = lister.list_owned(self.resource, deployment["metadata"]["uid"])
+        groups = (self.group_pods(item, lister, now) for item in replica_sets)
+        return int(places - sum(pods.count(lambda pod: not pod.is_finished) for pods in groups))
 
     def _plan_pod_creations(self, owner: JsonObject, active: int, count: int, rejection: str) -> list[Action]:
         metadata = owner["metadata"]
@@ -88,15 +178,20 @@ class ReplicaSetController(PodSetController):
         next_burst = active >= status.get("replicas", 0) + BURST
         cause = self._build_cause(owner, "ScaledUp" if scaled or next_burst else "Missing", active)
         prefix = f"{metadata['name']}-"[:253]  # generateName has the same maximum length as a name
-        pods = (build_pod_from_template(owner["spec"]["template"], reference, prefix) for _ in range(count))
+        pods = [build_pod_from_template(owner["spec"]["template"], reference, prefix) for _ in range(count)]
+        if self._rules.adds_deployment_as_owner and (parent := _get_deployment_reference(owner)):
+            for pod in pods:
+                pod["metadata"]["ownerReferences"].append(omit_fields(parent, ("controller", "blockOwnerDeletion")))
         return [
             build_pod_creation(pod, reference, self.component, emit_success=True, cause=cause, rejection=rejection)
             for pod in pods
         ]
 
-    def _plan_pod_deletions(self, owner: JsonObject, active: int, pods: Iterable[WorkloadPod]) -> list[Action]:
+    def _plan_pod_deletions(
+        self, owner: JsonObject, reason: str, active: int, pods: Iterable[WorkloadPod]
+    ) -> list[Action]:
         reference = build_object_reference(self.api_version, self.kind, owner)
-        cause = self._build_cause(owner, "ScaledDown", active)
+        cause = self._build_cause(owner, reason, active)
         return [
             build_pod_deletion_with_event(pod.to_partial_object(), reference, self.component, cause) for pod in pods
         ]
@@ -181,6 +276,20 @@ def rank_for_deletion(pods: Iterable[WorkloadPod], related: Iterable[WorkloadPod
         )
 
     return sorted(pods, key=rank)
+
+
+def _get_deployment_reference(replica_set: JsonObject) -> JsonObject | None:
+    reference = get_controller_of(replica_set)
+    return reference if reference is not None and reference["kind"] == "Deployment" else None
+
+
+def _find_deployment(replica_set: JsonObject, lister: Lister) -> JsonObject | None:
+    """Return the Deployment that controls a ReplicaSet, if that still exists."""
+    reference = _get_deployment_reference(replica_set)
+    if reference is None:
+        return None
+    deployment = lister.get(DEPLOYMENTS, replica_set["metadata"]["namespace"], reference["name"])
+    return deployment if deployment is not None and is_controlled_by(replica_set, deployment) else None
 
 
 def _filter_active(pods: Iterable[WorkloadPod]) -> list[WorkloadPod]:

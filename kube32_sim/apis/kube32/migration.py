@@ -41,7 +41,7 @@ def find_blockers(pod: JsonObject, blob: JsonObject | None) -> list[str]:
     if annotations.get("kube32.io/migration") == "Never":
         blockers.append("annotation kube32.io/migration: Never")
     owners = pod["metadata"].get("ownerReferences", ())
-    blockers += [f"{owner['kind']} pod" for owner in owners if owner["kind"] in ("DaemonSet", "Job")]
+    blockers += [f"{owner['kind']} pod" for owner in owners if owner["kind"] in ("DaemonSet", "Job", "StatefulSet")]
     if blob is not None and (entry_point := find_entry_point(b64decode(blob.get("data", "")))):
         blockers.append(f"entry point {entry_point} runs on its own thread")
     return list(dict.fromkeys(blockers))

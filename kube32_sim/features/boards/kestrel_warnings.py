@@ -18,8 +18,7 @@ from kube32_sim.scheduler.kestrel.refusals import list_daemon_refusals, list_ref
 from kube32_sim.scheduler.kestrel.translation.unsupported import describe_preferences, list_preferences
 
 _KUBE32_SOURCES = frozenset((PODS, DEPLOYMENTS, DAEMONSETS, JOBS))
-# The pods of a DaemonSet bypass Kestrel under upstream's controllers, and no controller reads a PodTemplate.
-_UPSTREAM_SOURCES = frozenset((PODS, *POD_TEMPLATE_PATHS)) - {DAEMONSETS, ("", "podtemplates")}
+_UPSTREAM_SOURCES = frozenset((PODS, *POD_TEMPLATE_PATHS)) - {("", "podtemplates")}  # No controller reads the last.
 
 
 class KestrelWarningHook(KindHook):

@@ -10,7 +10,6 @@ from math import ceil, inf
 from typing import Protocol
 
 from kube32_controllers.common.node_monitor import NodeMonitorBase, is_marked_unknown, is_self_reported
-from kube32_controllers.kube32.eviction import compute_eviction_time
 from kube32_controllers.kube32.firmware_rollout import FirmwareRolloutController
 from kube32_controllers.kube32.node_lifecycle import NodeLifecycleController
 from kube32_controllers.upstream.job.controller import UpstreamJobController
@@ -241,13 +240,14 @@ class Forecast:
         return tainter.forecast_taint_time(node, expiry, self._now)
 
     def _forecast_eviction_time(self, pod: JsonObject, node: JsonObject, tainted_at: float) -> float:
+        times = []
         if isinstance(self._monitor, NodeLifecycleController):
-            time = compute_eviction_time(pod, tainted_at)
-            return time if time > self._now else inf
+            time = self._monitor.forecast_eviction_time(pod, tainted_at)
+            times.append(time if time > self._now else inf)
         evictor = self._controllers.find_controller(TaintEvictionController)
-        if evictor is None or is_terminating(pod):
-            return inf
-        return evictor.forecast_eviction_time(pod, node, tainted_at, self._now)
+        if evictor is not None and not is_terminating(pod):
+            times.append(evictor.forecast_eviction_time(pod, node, tainted_at, self._now))
+        return min(times, default=inf)
 
     def _iter_container_backoffs(self, pod: JsonObject) -> Iterator[_Entry]:
         for container, time in self._list_backoffs(pod).items():

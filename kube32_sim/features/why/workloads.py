@@ -17,7 +17,7 @@ from kube32_sim.apis.core.pod.state import is_finished, is_ready, is_terminating
 from kube32_sim.apis.core.taints import is_tolerated
 from kube32_sim.features.why.diagnosis import describe_unmatched_selector, get_pinned_node
 from kube32_sim.features.why.journal import format_taint
-from kube32_sim.options import Traits
+from kube32_sim.options import Traits, WorkloadRules
 from kube32_sim.storage.objects import StoredObject
 
 KINDS = ("Deployment", "StatefulSet", "DaemonSet")
@@ -62,16 +62,16 @@ def describe_problems(
         target = f"deployment/{get_name(workload)}", "-n", workload["metadata"]["namespace"]
         cause = f"it is paused until you run `{commands.kubectl('rollout', 'resume', *target)}`"
     else:
-        cause = _describe_awaited_pods(spec, pods, outdated=total - updated)
+        cause = _describe_awaited_pods(spec, pods, outdated=total - updated, rules=traits.workloads)
     return [f"the rollout has updated {updated} of {pluralize(total, 'pod')}; {cause}"] if cause else []
 
 
-def _describe_awaited_pods(spec: JsonObject, pods: Sequence[JsonObject], outdated: int) -> str:
+def _describe_awaited_pods(spec: JsonObject, pods: Sequence[JsonObject], *, outdated: int, rules: WorkloadRules) -> str:
     """Return what holds up the rollout of a Deployment or StatefulSet, or "" if nothing does."""
     partition = get_nested(spec, "updateStrategy.rollingUpdate.partition") or 0
     if outdated <= partition:
         return f"the partition is {partition}, so the pods with lower ordinals are not updated"
-    if get_nested(spec, "strategy.type") == "RollingUpdate":  # A ReplicaSet replaces its terminating pods at once.
+    if get_nested(spec, "strategy.type") == "RollingUpdate" and not rules.counts_terminating_pods:
         pods = [pod for pod in pods if not is_terminating(pod)]
     names = sorted(get_name(pod) for pod in pods if _is_unavailable(pod) and not is_finished(pod))
     return f"it is waiting for {format_noun_and_names('pod', names)}" if names else ""

@@ -181,7 +181,9 @@ async def test_daemon_set_is_warned_about_the_linux_nodes_among_its_boards() -> 
         assert await create_daemon_set("untolerating") == []
 
 
-async def test_daemon_set_whose_controller_binds_its_pods_gets_no_warning() -> None:
+async def test_daemon_set_of_the_kubernetes_profile_is_told_what_kestrel_refuses() -> None:
     template = objects.pod_template("agent", **ONLY_ON_BOARDS["containers[0].ports[0].hostPort"])
     async with Engine(profile="kubernetes", scheduler_profile="kestrel", clock="virtual") as cluster:
-        assert await create(cluster, objects.workload("agent", template=template), f"{APPS}/daemonsets") == []
+        (warning,) = await create(cluster, objects.workload("agent", template=template), f"{APPS}/daemonsets")
+    assert warning.startswith("spec.template.spec.containers[0].ports[0].hostPort: ")
+    assert "so the pods will stay Pending" in warning

@@ -10,6 +10,7 @@ from kube32_sim.apis.core.pod import REQUIRED
 from kube32_sim.apis.core.taints import NO_EXECUTE, NO_SCHEDULE, is_tolerated
 from kube32_sim.client import DAEMONSETS, NODES
 from kube32_sim.client.runtime.controller import Lister
+from kube32_sim.scheduler.cache import HOSTNAME_LABEL
 from kube32_sim.scheduler.kubernetes.constraints import parse_node_selector
 
 COMPONENT = "daemonset-controller"
@@ -43,6 +44,17 @@ def get_target_node(pod: JsonObject) -> str:
     terms = (get_required_affinity(pod["spec"]) or {}).get("nodeSelectorTerms", ())
     pinned = (item["values"][0] for term in terms for item in term.get("matchFields", ()) if item["operator"] == "In")
     return str(pod["spec"].get("nodeName") or next(pinned, ""))
+
+
+def get_node_pinned_by_hostname(pod: JsonObject) -> str:
+    """Return the node that the pod's nodeSelector names or that it is bound to, or ""."""
+    return str(pod["spec"].get("nodeSelector", {}).get(HOSTNAME_LABEL) or pod["spec"].get("nodeName", ""))
+
+
+def pin_by_hostname(spec: JsonObject, node: str) -> None:
+    """Restrict a pod spec to one node in a way that every scheduler honors, and leave the binding to the scheduler."""
+    spec["nodeSelector"] = {**spec.get("nodeSelector", {}), HOSTNAME_LABEL: node}
+    spec.pop("nodeName", None)
 
 
 def get_required_affinity(spec: JsonObject) -> JsonObject | None:

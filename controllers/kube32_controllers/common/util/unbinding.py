@@ -1,5 +1,6 @@
 """Take a pod off its node so that it is scheduled again, which kube32 does instead of deleting it."""
 
+from kube32_sim.apimachinery.meta import get_controller_of
 from kube32_sim.apimachinery.types import JsonObject
 
 UNBIND = "unbind"  # in-process subresource that clears spec.nodeName, which the API forbids
@@ -24,6 +25,17 @@ def is_daemon_pod(pod: JsonObject) -> bool:
     """Return whether the pod is controlled by a DaemonSet or has the label `kube32.io/daemonset=true`."""
     labeled = (pod["metadata"].get("labels") or {}).get("kube32.io/daemonset") == "true"
     return labeled or any(map(_is_daemonset, pod["metadata"].get("ownerReferences") or ()))
+
+
+def is_tied_pod(pod: JsonObject) -> bool:
+    """Return whether the pod is a DaemonSet's, or a StatefulSet's, which may still be writing to its node's storage."""
+    controller = get_controller_of(pod) or {}
+    return is_daemon_pod(pod) or controller.get("kind") == "StatefulSet"
+
+
+def may_unbind(pod: JsonObject, *, keeps_tied_pods: bool) -> bool:
+    """Return whether kube32 takes this pod off a lost or deleted node. `Traits` explains `keeps_tied_pods`."""
+    return not (is_tied_pod(pod) if keeps_tied_pods else is_daemon_pod(pod))
 
 
 def _is_daemonset(owner: JsonObject) -> bool:

@@ -48,6 +48,7 @@ from kube32_sim.client.runtime.controller import (
     build_object_reference,
 )
 from kube32_sim.client.runtime.lister import prefetch_summaries
+from kube32_sim.options import UPSTREAM_WORKLOADS, WorkloadRules
 from kube32_sim.storage.objects import StoredObject
 
 LabelsByNode = Mapping[str, Mapping[str, str]]
@@ -146,6 +147,7 @@ class AutoscalerController(Controller):
         create_usage_reader: Callable[[Sequence[JsonObject], LabelsByNode], Callable[[JsonObject], PodUsage]],
         is_reporting: Callable[[JsonObject], bool],
         *,
+        rules: WorkloadRules = UPSTREAM_WORKLOADS,
         reacts_at_once: bool = False,
     ) -> None:
         """Create the controller.
@@ -160,6 +162,7 @@ class AutoscalerController(Controller):
         self._labels_by_node: LabelsByNode = {}
         self._read_usage = create_usage_reader(self._behaviors, self._labels_by_node)
         self._is_reporting = is_reporting
+        self._rules = rules
         self._reacts_at_once = reacts_at_once
         self._latest: dict[str, AutoscalerEvaluation] = {}
         self._paused: dict[str, None] = {}
@@ -346,7 +349,7 @@ class AutoscalerController(Controller):
             for pod, summary in zip(pods, summaries, strict=True)
             if summary.node in reporting
         }
-        calculator = ReplicaCalculator(summaries, usage, current, spec.get("behavior", {}), run.now)
+        calculator = ReplicaCalculator(summaries, usage, current, spec.get("behavior", {}), run.now, self._rules)
         proposals = []
         failures = []
         statuses = []

@@ -11,6 +11,7 @@ from kube32_sim.apimachinery.meta import find_condition, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.integers import MAX_INT32
 from kube32_sim.apis.core.pod.state import is_terminating
+from kube32_sim.options import UPSTREAM_WORKLOADS, WorkloadRules
 
 PodUsage = Mapping[str, Mapping[str, int]]
 """A pod's usage by container name and resource, with CPU in nanocores and memory in bytes."""
@@ -91,6 +92,7 @@ class ReplicaCalculator:
     current: int
     behavior: JsonObject
     now: float
+    rules: WorkloadRules = UPSTREAM_WORKLOADS
 
     def propose(self, metric: JsonObject) -> ReplicaProposal:
         """Evaluate an entry of `spec.metrics`, raising `MetricError` if that is not possible."""
@@ -139,6 +141,8 @@ class ReplicaCalculator:
             status["averageUtilization"] = min(compute_average(), MAX_INT32)
         ratio = compute_average() / target
         measured = len(usage)
+        if ratio < 1 and measured < len(pods) and not self.rules.shrinks_without_all_readings:
+            return self.current, status
         # For pods without a usable sample, assume a usage that dampens the scaling.
         if ratio > 1:
             usage |= dict.fromkeys(missing + unready, 0)

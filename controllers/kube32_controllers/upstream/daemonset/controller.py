@@ -16,6 +16,7 @@ from kube32_controllers.common.util.daemons import (
     build_creation_cause,
     build_deletion_cause,
     compute_max_unavailable,
+    get_node_pinned_by_hostname,
     get_target_node,
 )
 from kube32_controllers.common.util.history import RevisionHistory
@@ -40,16 +41,16 @@ from kube32_sim.apimachinery.meta import get_controller_of, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import build_cause_ref
 from kube32_sim.apis.core.pod.state import is_terminating
-from kube32_sim.client import CONTROLLER_REVISIONS, DAEMONSETS, NODES, PODS, Resource
+from kube32_sim.client import CONTROLLER_REVISIONS, DAEMONSETS, NODES, Resource
 from kube32_sim.client.runtime.controller import (
     Action,
-    Create,
     Emit,
     Lister,
     Patch,
     ReconcileResult,
     build_object_reference,
 )
+from kube32_sim.options import UPSTREAM_WORKLOADS, WorkloadRules
 
 MAX_BACKOFF = 900.0  # seconds
 MAX_CREATIONS = 10
@@ -57,6 +58,10 @@ MAX_CREATIONS = 10
 
 Without a limit, a pod that is always evicted immediately would stall a virtual clock.
 """
+
+# Stored pods cache their summary by the identity of the function, so each one is created only once.
+_summarize_affinity_pin = partial(summarize_workload_pod, get_target_node=get_target_node)
+_summarize_hostname_pin = partial(summarize_workload_pod, get_target_node=get_node_pinned_by_hostname)
 
 
 @dataclass(slots=True)
@@ -100,10 +105,23 @@ def reconcile_daemonset(
     now: float,
     revision_hash: str | None = None,
     backoff: NodeBackoff | None = None,
+    *,
+    rules: WorkloadRules = UPSTREAM_WORKLOADS,
+    cleans_up_deleted_nodes: bool = False,
 ) -> ReconcileResult:
     """Compute the actions for a DaemonSet, given the pods that it controls and all nodes."""
     revision_hash = revision_hash or compute_template_hash(daemonset["spec"]["template"])
-    return _DaemonSetSync(daemonset, pods, nodes, now, revision_hash, backoff or NodeBackoff()).run()
+    sync = _DaemonSetSync(
+        daemonset,
+        pods,
+        nodes,
+        now,
+        revision_hash,
+        backoff or NodeBackoff(),
+        rules=rules,
+        cleans_up_deleted_nodes=cleans_up_deleted_nodes,
+    )
+    return sync.run()
 
 
 class _DaemonSetSync:
@@ -117,7 +135,12 @@ class _DaemonSetSync:
         now: float,
         revision_hash: str,
         backoff: NodeBackoff,
+        *,
+        rules: WorkloadRules,
+        cleans_up_deleted_nodes: bool,
     ) -> None:
+        self._rules = rules
+        self._cleans_up_deleted_nodes = cleans_up_deleted_nodes
         self._daemonset = daemonset
         self._now = now
         self._hash = revision_hash
@@ -161,7 +184,7 @@ class _DaemonSetSync:
     def _manage_node(self, node: str, pods: Sequence[WorkloadPod]) -> None:
         remaining = [pod for pod in pods if not pod.is_terminating]
         if node not in self._matching:
-            if node not in self._nodes:  # The pod garbage collector deletes the bound pods.
+            if node not in self._nodes and not self._cleans_up_deleted_nodes:
                 remaining = [pod for pod in remaining if not pod.node]
             self._to_delete += ((pod, "NotWanted") for pod in remaining)
             return
@@ -241,7 +264,8 @@ class _DaemonSetSync:
             if self._backoff.creations[node] > MAX_CREATIONS:
                 self._due.append(self._now + 1)
                 continue
-            new_pod = build_daemon_pod(self._daemonset, node, self._hash)
+            by_hostname = self._rules.pins_daemons_by_hostname
+            new_pod = build_daemon_pod(self._daemonset, node, self._hash, by_hostname=by_hostname)
             cause = build_creation_cause(trigger, node)
             actions.append(build_pod_creation(new_pod, self._reference, COMPONENT, emit_success=True, cause=cause))
         for pod, reason in self._to_delete[:BURST]:
@@ -259,6 +283,8 @@ class _DaemonSetSync:
     def _build_status_patch(self) -> Patch:
         # The status counts nodes, each of which is represented by its first pod.
         oldest = [pods[0] for node in self._desired if (pods := self._pods[node])]
+        if self._rules.counts_only_bound_daemons:
+            oldest = [pod for pod in oldest if pod.node]
         names = {pod.name for pod in oldest}
         available = len(names & self._available)
         return build_status_patch(
@@ -276,16 +302,21 @@ class _DaemonSetSync:
 
 
 class DaemonSetController(PodSetController):
-    """Reconciles DaemonSets when they, their pods, their revisions or the nodes change."""
+    """Reconciles DaemonSets when they, their pods, their revisions or the nodes change.
+
+    With `cleans_up_deleted_nodes`, it also deletes its pods on a node that no longer exists. Otherwise it leaves them
+    to the pod garbage collector.
+    """
 
     component = COMPONENT
     resource = DAEMONSETS
     api_version = "apps/v1"
     kind = "DaemonSet"
-    summarize = staticmethod(partial(summarize_workload_pod, get_target_node=get_target_node))
 
-    def __init__(self) -> None:
+    def __init__(self, rules: WorkloadRules = UPSTREAM_WORKLOADS, *, cleans_up_deleted_nodes: bool = False) -> None:
         super().__init__()
+        self.summarize = _summarize_hostname_pin if rules.pins_daemons_by_hostname else _summarize_affinity_pin
+        self._reconcile = partial(reconcile_daemonset, rules=rules, cleans_up_deleted_nodes=cleans_up_deleted_nodes)
         self.watches += (NODES, CONTROLLER_REVISIONS)
         self._nodes = NodeTracker(find_daemon_nodes, taints=True)
         self._backoffs: dict[str, NodeBackoff] = {}
@@ -307,7 +338,7 @@ class DaemonSetController(PodSetController):
         if is_namespace_terminating(lister, namespace):  # Pods can no longer be created, so only update the status.
             pods = self.list_pods(owner, lister)
             nodes = self._nodes.match(owner, lister)
-            plan = reconcile_daemonset(owner, pods, nodes, now, _get_revision_hash(history.latest))
+            plan = self._reconcile(owner, pods, nodes, now, _get_revision_hash(history.latest))
             patches = (action for action in plan.actions if isinstance(action, Patch))
             return ReconcileResult(tuple(patch for patch in patches if patch.resource == DAEMONSETS))
         # Pods are labeled with the hash of the latest revision, so that revision must exist first.
@@ -321,23 +352,12 @@ class DaemonSetController(PodSetController):
         if owner["metadata"].get("generation") != owner.get("status", {}).get("observedGeneration"):
             backoff.failures.clear()  # The new spec may fix the failures.
         nodes = self._nodes.match(owner, lister)
-        result = reconcile_daemonset(owner, pods, nodes, now, _get_revision_hash(history.latest), backoff)
+        result = self._reconcile(owner, pods, nodes, now, _get_revision_hash(history.latest), backoff)
         result = self.reject_mismatched_creations(owner, result)
         live = {pod.labels.get(HASH_LABEL, "") for pod in pods}
         pruning = history.truncate(lambda revision: _get_revision_hash(revision) in live, count_live=True)
         requeue_at = now + MIN_AGE if mismatched else result.requeue_at  # Mismatched pods are too new to be released.
         return ReconcileResult((*result.actions, *pruning), requeue_at)
-
-
-class SelfBindingDaemonSetController(DaemonSetController):
-    """A DaemonSet controller that binds its pods itself, for schedulers that do not support node affinity."""
-
-    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
-        result = super().reconcile(key, lister, now)
-        for action in result.actions:
-            if isinstance(action, Create) and action.resource == PODS:
-                action.obj["spec"]["nodeName"] = get_target_node(action.obj)
-        return result
 
 
 def _get_revision_hash(obj: JsonObject) -> str:

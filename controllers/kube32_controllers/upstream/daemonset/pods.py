@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 
-from kube32_controllers.common.util.daemons import HASH_LABEL, match_pod_spec
+from kube32_controllers.common.util.daemons import HASH_LABEL, match_pod_spec, pin_by_hostname
 from kube32_controllers.common.util.pod_control import build_pod_from_template
 from kube32_sim.apimachinery.meta import get_annotations, get_name
 from kube32_sim.apimachinery.types import JsonObject
@@ -37,17 +37,20 @@ def build_revision_labels(daemonset: JsonObject, revision_hash: str) -> dict[str
     return labels
 
 
-def build_daemon_pod(daemonset: JsonObject, node: str, revision_hash: str) -> JsonObject:
-    """Build a DaemonSet pod that is pinned to `node` by replacing the template's required node affinity."""
+def build_daemon_pod(daemonset: JsonObject, node: str, revision_hash: str, *, by_hostname: bool = False) -> JsonObject:
+    """Build a DaemonSet pod that is pinned to `node`, by default by replacing the template's required node affinity."""
     reference = build_object_reference("apps/v1", "DaemonSet", daemonset)
     labels = build_revision_labels(daemonset, revision_hash)
     prefix = f"{get_name(daemonset)}-"[:253]  # generateName has the same maximum length as a name
     pod = build_pod_from_template(daemonset["spec"]["template"], reference, prefix, labels)
     spec = pod["spec"]
-    term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}
     spec["tolerations"] = build_tolerations(spec)
-    node_affinity = spec.setdefault("affinity", {}).setdefault("nodeAffinity", {})
-    node_affinity[REQUIRED] = {"nodeSelectorTerms": [term]}
+    if by_hostname:
+        pin_by_hostname(spec, node)
+    else:
+        term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}
+        node_affinity = spec.setdefault("affinity", {}).setdefault("nodeAffinity", {})
+        node_affinity[REQUIRED] = {"nodeSelectorTerms": [term]}
     return pod
 
 

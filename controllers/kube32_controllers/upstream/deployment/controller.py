@@ -44,6 +44,7 @@ from kube32_sim.client.runtime.controller import (
     ReconcileResult,
     build_object_reference,
 )
+from kube32_sim.options import UPSTREAM_WORKLOADS, WorkloadRules
 
 COMPONENT = "deployment-controller"
 
@@ -57,6 +58,10 @@ class DeploymentController(AdoptingController):
     api_version = "apps/v1"
     kind = "Deployment"
 
+    def __init__(self, rules: WorkloadRules = UPSTREAM_WORKLOADS) -> None:
+        super().__init__()
+        self._rules = rules
+
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         deployment = get_workload(DEPLOYMENTS, key, lister)
         if deployment is None:
@@ -65,15 +70,18 @@ class DeploymentController(AdoptingController):
         orphans, mismatched = self.find_ownership_changes(deployment, replica_sets, lister)
         if claims := orphans + mismatched:
             return ReconcileResult(tuple(self.build_ownership_patch(deployment, item) for item in claims))
-        result = _DeploymentSync(deployment, replica_sets, now).run(lister)
+        result = _DeploymentSync(deployment, replica_sets, now, self._rules).run(lister)
         return self.reject_mismatched_creations(deployment, result)
 
 
 class _DeploymentSync:
     """A single reconciliation of a Deployment, which computes the next scaling or rollout step."""
 
-    def __init__(self, deployment: JsonObject, replica_sets: Iterable[JsonObject], now: float) -> None:
+    def __init__(
+        self, deployment: JsonObject, replica_sets: Iterable[JsonObject], now: float, rules: WorkloadRules
+    ) -> None:
         self._deployment = deployment
+        self._rules = rules
         self._now = now
         self._namespace: str = deployment["metadata"]["namespace"]
         self._all = sorted(replica_sets, key=lambda item: (get_creation_time(item), get_revision(item), get_name(item)))
@@ -100,6 +108,9 @@ class _DeploymentSync:
         if new and status.progressing_reason is None:
             status.set_progressing("True", "FoundNewReplicaSet", f'Found new replica set "{get_name(new)}"')
         paused = deployment["spec"].get("paused")
+        if paused and self._rules.freezes_paused_deployments:
+            status.count_replicas(new, self._all)
+            return self._build_result([])
         if paused or scaling.was_scaled(deployment, self._all):  # Scaling takes precedence over the rollout.
             status.count_replicas(new, self._all)
             sizes = scaling.compute_scaled_sizes(deployment, new, self._all)

@@ -31,6 +31,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.client import JOBS, PODS, Resource
 from kube32_sim.client.runtime.controller import Lister, Patch, ReconcileResult
+from kube32_sim.options import UPSTREAM_WORKLOADS, WorkloadRules
 
 
 @dataclass(slots=True)
@@ -57,8 +58,9 @@ class UpstreamJobController(JobController, AdoptingController):
         partial(summarize_settled_pod, get_owner=get_controller_of, get_finish_time=get_finish_time)
     )
 
-    def __init__(self) -> None:
+    def __init__(self, rules: WorkloadRules = UPSTREAM_WORKLOADS) -> None:
         AdoptingController.__init__(self)
+        self._rules = rules
         self._failures: dict[str, _Failures] = {}  # by the UID of the Job
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
@@ -84,14 +86,14 @@ class UpstreamJobController(JobController, AdoptingController):
             pods += last_success
             for pod in list_obsolete_failures(job, failed_pods.values(), last_success):
                 del failed_pods[pod["metadata"]["uid"]]
-        result = reconcile_job(job, pods, now, failed_pods)
+        result = reconcile_job(job, pods, now, failed_pods, rules=self._rules)
         result = self.reject_mismatched_creations(job, result)
         if mismatched:  # These pods are too new to be released yet.
             return ReconcileResult(result.actions, requeue_at=now + MIN_AGE)
         return result
 
     def sync(self, job: JsonObject, lister: Lister, now: float) -> ReconcileResult:
-        return reconcile_job(job, lister.decode(self.select_pods(job, lister)), now)
+        return reconcile_job(job, lister.decode(self.select_pods(job, lister)), now, rules=self._rules)
 
     def get_selector(self, job: JsonObject) -> LabelSelector:
         return AdoptingController.get_selector(self, job)

@@ -56,7 +56,7 @@ from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
 from kube32_sim.apis.batch.indexes import IndexSet, to_index_set
-from kube32_sim.apis.core.pod.state import is_ready
+from kube32_sim.apis.core.pod.state import is_finished, is_ready, is_terminating
 from kube32_sim.client import JOBS
 from kube32_sim.client.runtime.controller import (
     Action,
@@ -65,10 +65,16 @@ from kube32_sim.client.runtime.controller import (
     ReconcileResult,
     build_object_reference,
 )
+from kube32_sim.options import UPSTREAM_WORKLOADS, WorkloadRules
 
 
 def reconcile_job(
-    job: JsonObject, pods: Iterable[JsonObject], now: float, failed_pods: dict[str, JsonObject] | None = None
+    job: JsonObject,
+    pods: Iterable[JsonObject],
+    now: float,
+    failed_pods: dict[str, JsonObject] | None = None,
+    *,
+    rules: WorkloadRules = UPSTREAM_WORKLOADS,
 ) -> ReconcileResult:
     """Compute the actions for a Job, given the pods that it owns.
 
@@ -79,6 +85,11 @@ def reconcile_job(
     owned = filter_owned_pods(pods, "Job", job["metadata"])
     if find_finished_condition(job) is not None:
         return ReconcileResult(tuple(build_remove_finalizer_patch(pod) for pod in owned if has_tracking_finalizer(pod)))
+    if rules.forgives_deleted_job_pods:
+        # A pod without the finalizer is never counted. Its removal triggers the next reconciliation.
+        if cancelled := [pod for pod in owned if _is_cancelled(pod)]:
+            return ReconcileResult(tuple(map(build_remove_finalizer_patch, cancelled)))
+        job = {**job, "spec": {**job["spec"], "podReplacementPolicy": "Failed"}}
     failing = find_true_condition(job.get("status", {}), "FailureTarget") is not None
     observed = classify_pods(job, owned, failing=failing)
     if failed_pods is not None:
@@ -92,7 +103,7 @@ def reconcile_job(
         held = find_pods_awaiting_replacement(job, observed, counts.completed | counts.failed_indexes)
         observed.failed = [pod for pod in observed.failed if pod["metadata"]["uid"] not in held]
         counts = count_finished_pods(job, observed, owned)
-    status, events = _calculate_status(job, reference, observed, counts, outcome, now)
+    status, events = _calculate_status(job, reference, observed, counts, outcome, now=now, rules=rules)
     actions = _plan_status_and_finalizer_patches(job, reference, observed, counts, status)
     if "deletionTimestamp" in job["metadata"] and not observed.finished:
         # A Job that is being deleted counts no more pods, and their finalizers would block its deletion.
@@ -108,6 +119,11 @@ def reconcile_job(
             actions += pod_actions
             requeue_times += resume_at
     return ReconcileResult((*actions, *events), find_earliest_after(now, requeue_times))
+
+
+def _is_cancelled(pod: JsonObject) -> bool:
+    """Return whether a pod was deleted before it finished, and would still be counted."""
+    return is_terminating(pod) and not is_finished(pod) and has_tracking_finalizer(pod)
 
 
 def _plan_status_and_finalizer_patches(
@@ -230,7 +246,14 @@ def _find_first_pending_indexes(
 
 
 def _calculate_status(
-    job: JsonObject, reference: JsonObject, observed: JobPods, tally: JobCounts, outcome: JobOutcome | None, now: float
+    job: JsonObject,
+    reference: JsonObject,
+    observed: JobPods,
+    tally: JobCounts,
+    outcome: JobOutcome | None,
+    *,
+    now: float,
+    rules: WorkloadRules,
 ) -> tuple[JsonObject, list[Emit]]:
     """Compute the Job's status and the events for its condition changes."""
     old = job.get("status", {})
@@ -248,7 +271,7 @@ def _calculate_status(
     events: list[Emit] = []
     if outcome is None:
         conditions, events = _update_suspended_condition(job, reference, conditions, now)
-    else:
+    elif outcome.kind == "FailureTarget" or rules.announces_job_success:
         conditions = ensure_condition(conditions, outcome.kind, "True", outcome.reason, outcome.message, now)
     if outcome is not None and not observed.active and not observed.terminating:
         final = "Failed" if outcome.kind == "FailureTarget" else "Complete"

@@ -47,6 +47,7 @@ from kube32_sim.client.runtime.controller import (
     ReconcileResult,
     build_object_reference,
 )
+from kube32_sim.options import UPSTREAM_WORKLOADS, WorkloadRules
 
 COMPONENT = "statefulset-controller"
 
@@ -59,8 +60,9 @@ class StatefulSetController(PodSetController):
     api_version = "apps/v1"
     kind = "StatefulSet"
 
-    def __init__(self) -> None:
+    def __init__(self, rules: WorkloadRules = UPSTREAM_WORKLOADS) -> None:
         super().__init__()
+        self._rules = rules
         self.watches = (*self.watches, CLAIMS, CONTROLLER_REVISIONS)
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
@@ -90,13 +92,24 @@ class StatefulSetController(PodSetController):
         if actions := history.sync():
             return ReconcileResult(tuple(actions))
         members = Members(owner, self.build_classifier(owner, now), lister)
-        return self.pace_replacements(owner, _StatefulSetSync(owner, members, history, lister, now).run(), now)
+        sync = _StatefulSetSync(owner, members, history, lister, now, rules=self._rules)
+        return self.pace_replacements(owner, sync.run(), now)
 
 
 class _StatefulSetSync:
     """One reconciliation of a StatefulSet, given its pods by ordinal."""
 
-    def __init__(self, owner: JsonObject, pods: Members, history: RevisionHistory, lister: Lister, now: float) -> None:
+    def __init__(
+        self,
+        owner: JsonObject,
+        pods: Members,
+        history: RevisionHistory,
+        lister: Lister,
+        now: float,
+        *,
+        rules: WorkloadRules,
+    ) -> None:
+        self._rules = rules
         self._owner = owner
         self._pods = pods
         self._history = history
@@ -154,7 +167,7 @@ class _StatefulSetSync:
     def _sync_in_order(self) -> Iterable[Action]:
         ordinal = self._find_first_unhealthy_ordinal()
         if ordinal is not None:  # Later ordinals wait for this one.
-            return self._delete_if_finished(ordinal) if ordinal in self._pods else self._plan_replica_creation(ordinal)
+            return self._delete_if_hopeless(ordinal) if ordinal in self._pods else self._plan_replica_creation(ordinal)
         if not self._condemned:
             return self._plan_rolling_update()
         highest, *lower = self._condemned
@@ -171,7 +184,7 @@ class _StatefulSetSync:
             yield from self._plan_replica_creation(ordinal, budget.rejection)
         for ordinal in sorted({*self._unhealthy, *self._condemned}, reverse=True):
             if ordinal in self._ordinals:
-                yield from self._delete_if_finished(ordinal)
+                yield from self._delete_if_hopeless(ordinal)
             else:
                 yield from self._scale_down(ordinal)
         yield from self._plan_rolling_update()
@@ -193,10 +206,17 @@ class _StatefulSetSync:
     def _scale_down(self, ordinal: int) -> Iterator[Action]:
         return self._plan_pod_deletion(ordinal, "ScaledDown", f"no longer includes ordinal {ordinal}")
 
-    def _delete_if_finished(self, ordinal: int) -> Iterator[Action]:
+    def _delete_if_hopeless(self, ordinal: int) -> Iterator[Action]:
+        """Yield the deletion of a pod that is not healthy, if the controller does not wait for it to recover."""
         pod = self._pods[ordinal]
         if pod.is_finished and pod.created + MIN_AGE <= self._now:
             yield from self._plan_pod_deletion(ordinal, "Finished", "recreates pods that have finished")
+        elif self._rules.replaces_unready_outdated_pods and not pod.is_ready and self._awaits_update(ordinal):
+            yield from self._plan_pod_deletion(ordinal, "OldTemplate", "has a new pod template")
+
+    def _awaits_update(self, ordinal: int) -> bool:
+        is_in_rollout = self._rolling and ordinal in self._ordinals[self._partition :]
+        return is_in_rollout and get_revision(self._pods[ordinal]) != self._update
 
     def _plan_pod_deletion(self, ordinal: int, reason: str, message: str) -> Iterator[Delete]:
         pod = self._pods[ordinal]

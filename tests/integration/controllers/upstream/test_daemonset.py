@@ -73,8 +73,17 @@ async def test_pods_rejected_by_kubelet_are_replaced_with_backoff(make_env: Make
     assert (status["currentNumberScheduled"], status["numberReady"], status["numberUnavailable"]) == (1, 0, 1)
 
 
-@pytest.mark.parametrize("scheduler", ["kube32", "kestrel"])
-async def test_pods_reach_their_node_with_schedulers_that_lack_node_affinity(make_env: MakeEnv, scheduler: str):
-    env = await make_env(scheduler_profile=scheduler)
+async def test_kestrel_binds_a_daemon_pod_to_a_cordoned_node(make_env: MakeEnv):
+    env = await make_env(scheduler_profile="kestrel")
     await env.client.patch(NODES, "", env.nodes[0], {"spec": {"unschedulable": True}})
     await running_on(env, await create(env), *env.nodes)
+
+
+async def test_scheduler_of_kube32_binds_a_daemon_pod_only_after_the_cordon_is_lifted(make_env: MakeEnv):
+    env = await make_env(scheduler_profile="kube32")
+    await env.client.patch(NODES, "", env.nodes[0], {"spec": {"unschedulable": True}})
+    owner = await create(env)
+    await env.cluster.advance(10)
+    assert (await get_daemonset(env))["status"]["numberReady"] == 1
+    await env.client.patch(NODES, "", env.nodes[0], {"spec": {"unschedulable": False}})
+    await running_on(env, owner, *env.nodes)

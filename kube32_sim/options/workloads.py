@@ -1,0 +1,39 @@
+"""The settings of upstream's workload controllers, with which they imitate a release of kube32."""
+
+from dataclasses import dataclass
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class WorkloadRules:
+    """The points in which a control plane's workload controllers can differ. The defaults are those of Kubernetes.
+
+    Attributes:
+        counts_terminating_pods: A terminating pod keeps its place in a ReplicaSet until it is gone, and counts against
+            its Deployment's `replicas` plus `maxSurge`.
+        freezes_paused_deployments: A paused Deployment neither scales nor replaces pods.
+        deletes_finished_replicas: A ReplicaSet deletes a finished pod when it replaces it, after a backoff.
+        adds_deployment_as_owner: A Deployment's pod names the Deployment as a second owner, after its ReplicaSet.
+        replaces_unready_outdated_pods: A StatefulSet does not wait for an outdated pod to become ready, so an undo
+            repairs a stuck rollout.
+        pins_daemons_by_hostname: A DaemonSet pins each pod by a `nodeSelector` instead of by node affinity.
+        counts_only_bound_daemons: A DaemonSet's status does not count a pending pod as scheduled or updated.
+        forgives_deleted_job_pods: A Job's pod that is deleted before it finishes is no failure, and is replaced only
+            once it is gone.
+        announces_job_success: A Job gets the condition SuccessCriteriaMet before Complete.
+        shrinks_without_all_readings: An autoscaler assumes a usage for a pod without a reading, and can still scale
+            down.
+    """
+
+    counts_terminating_pods: bool = False
+    freezes_paused_deployments: bool = False
+    deletes_finished_replicas: bool = False
+    adds_deployment_as_owner: bool = False
+    replaces_unready_outdated_pods: bool = False
+    pins_daemons_by_hostname: bool = False
+    counts_only_bound_daemons: bool = False
+    forgives_deleted_job_pods: bool = False
+    announces_job_success: bool = True
+    shrinks_without_all_readings: bool = True
+
+
+UPSTREAM_WORKLOADS = WorkloadRules()
