@@ -433,4 +433,5 @@ class NodeStatusManager:
 
 
 def _get_revision(node: JsonObject | None) -> int:
-    return int(node["metadata"]["resourceVersion"]) if node is not None else 0
+    # A real kube32 answers some writes without a resourceVersion. Its watch then delivers the same Node with one.
+    return int(node["metadata"].get("resourceVersion", 0)) if node is not None else 0
