@@ -20,12 +20,14 @@ def call_server[T](
     explain_error: Callable[[ApiError], str] = lambda error: "",
     *,
     timeout: float | None = REQUEST_TIMEOUT,
+    foreign_server_message: str | None = None,
 ) -> T:
     """Run a coroutine function with an API client and return its result.
 
     Args:
         explain_error: Returns a command-specific message for an API error, or "" to use the server's message.
         timeout: Seconds to wait for each response, or None for no limit.
+        foreign_server_message: Replaces the refusal to write to a real cluster, for a command that only asks.
 
     Raises:
         CommandError: The server is unreachable or returned an error.
@@ -38,7 +40,7 @@ def call_server[T](
     try:
         return asyncio.run(run())
     except ForeignServerError as error:
-        raise CommandError(str(error)) from error
+        raise CommandError(foreign_server_message or str(error)) from error
     except UnreachableError as error:
         raise CommandError(f"cannot reach the simulator: {error}") from error
     except ApiError as error:

@@ -42,7 +42,13 @@ def run(parsed: argparse.Namespace) -> int:
     spec = {"pod": target} if kind == "Pod" else {"object": {"kind": kind, **target}}
     body = {"apiVersion": API_VERSION, "kind": "Explanation", "spec": spec}
     explanation = call_server(
-        access, lambda client: client.create(EXPLANATIONS, "", body), lambda error: _explain_error(access.server, error)
+        access,
+        lambda client: client.create(EXPLANATIONS, "", body),
+        lambda error: _explain_error(access.server, error),
+        foreign_server_message=(
+            f"why needs a simulator, and {access.server} is not kube32-sim; select one with --kubeconfig or --server, "
+            "or save a snapshot of this cluster and load it into one"
+        ),
     )
     _use_own_kubeconfig(explanation["status"], access.commands)
     write_stdout(_render(explanation, parsed.output, access.commands))

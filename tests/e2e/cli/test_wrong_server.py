@@ -61,7 +61,7 @@ def test_command_reports_cluster_without_sim_api(
     """An API server returns this response for a group that it does not serve."""
     server.response = 404, b"404 page not found\n"  # type: ignore[attr-defined]
     line = run_failing_command(command, server, tmp_path / "x", run_cli)
-    assert ("it is not kube32-sim, or " if command in READ_FIRST else "which is not kube32-sim (") in line
+    assert ("it is not kube32-sim, or " if command in READ_FIRST else " is not kube32-sim") in line
 
 
 @pytest.mark.parametrize("command", [*READ_FIRST, *WRITE_FIRST, "snapshot save FILE", "preview --explain x"])
@@ -87,5 +87,8 @@ def test_command_sends_no_write_to_a_real_cluster(
     arguments = [str(file) if word == "FILE" else word for word in command.split()]
     result = run_cli(*arguments, "--server", f"http://127.0.0.1:{server.server_port}")
     assert result.exit_code == 1
-    assert f"which is not kube32-sim (its version is '{version}')" in result.stderr
+    if command.startswith("why"):  # Its user has only asked a question.
+        assert result.stderr.startswith("kube32-sim: why needs a simulator, and http://")
+    else:
+        assert f"which is not kube32-sim (its version is '{version}')" in result.stderr
     assert server.methods == {"GET"}  # type: ignore[attr-defined]
