@@ -262,6 +262,19 @@ class HttpClient:
         `media` is the Content-Type of the body and defaults to `application/json`.
         """
         response = await self._send(method, path, query, body=body, media=media or JSON)
+        obj = try_loads_object(await self._read_content(response))
+        if obj is None:
+            raise UnreachableError(f"{method} {self._base}{path}: the response is not a JSON object")
+        # A server other than kube32-sim may return arbitrary JSON here.
+        if path.startswith(_SIM_API_PREFIX) and not isinstance(obj.get("kind"), str):
+            raise UnreachableError(f"{method} {self._base}{path}: the response is not from kube32-sim")
+        return obj
+
+    async def download(self, path: str) -> bytes:
+        """Return the body of a response that is not JSON, such as a Wasm module."""
+        return await self._read_content(await self._send("GET", path))
+
+    async def _read_content(self, response: aiohttp.ClientResponse) -> bytes:
         try:
             content = await _read_body(response)
         finally:
@@ -270,13 +283,7 @@ class HttpClient:
             self._warn(text)
         if response.status >= 300:
             raise self._build_error(response, content)
-        obj = try_loads_object(content)
-        if obj is None:
-            raise UnreachableError(f"{method} {self._base}{path}: the response is not a JSON object")
-        # A server other than kube32-sim may return arbitrary JSON here.
-        if path.startswith(_SIM_API_PREFIX) and not isinstance(obj.get("kind"), str):
-            raise UnreachableError(f"{method} {self._base}{path}: the response is not from kube32-sim")
-        return obj
+        return content
 
     def _build_error(self, response: aiohttp.ClientResponse, content: bytes) -> ApiError:
         error = _parse_error(response, content)

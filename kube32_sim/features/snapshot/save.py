@@ -20,11 +20,13 @@ from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis import sim
 from kube32_sim.client import CLOCKS, ENDPOINT_SLICES, ENDPOINTS, Resource, UnreachableError
 from kube32_sim.client.http import build_path
+from kube32_sim.features.snapshot.foreign_modules import Downloader, ModuleCollector
 from kube32_sim.features.snapshot.secret_values import hide_secrets_in
 from kube32_sim.options.profiles import choose_profile
 from kube32_sim.version import SIM_VERSION_SUFFIX
 
 PAGE_SIZE = 500
+KUBE32_VERSION_SUFFIX = "-kube32"
 MAX_ATTEMPTS = 3  # a save restarts if the server compacts its revision
 _REQUIRED_VERBS = frozenset(("list", "watch"))  # resources without watch are computed, not stored
 _ALIASED_RESOURCES = frozenset((("events.k8s.io", "events"),))  # also served by another group
@@ -32,7 +34,7 @@ _COMPUTED_RESOURCES = (ENDPOINTS, ENDPOINT_SLICES)
 """Resources that the simulator may recompute when they are read, which creates new revisions."""
 
 
-class RestClient(Protocol):
+class RestClient(Downloader, Protocol):
     """The part of `HttpClient` that snapshots use."""
 
     async def request(
@@ -108,9 +110,15 @@ class SnapshotSaver:
         clock = await self._get_clock(version)
         types = await self._choose_versions(served, revision)
         lines: list[bytes] = []
+        modules = ModuleCollector()
         for done, discovered in enumerate(types):
             progress(len(types), done)
-            lines += [encode(obj) async for obj in self._iter_objects(discovered, revision)]
+            async for obj in self._iter_objects(discovered, revision):
+                if version.endswith(KUBE32_VERSION_SUFFIX):
+                    modules.extract(obj)
+                lines.append(encode(obj))
+        await modules.download(self._client)
+        lines += map(orjson.dumps, modules.iter_blobs())
         spec = {
             "objects": len(lines),  # The reader looks for this first, before it parses the file.
             **_get_time_and_profile(clock),

@@ -31,6 +31,7 @@ from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.results import PreviewError
 from kube32_sim.features.preview.source.kinds import CLUSTER_SCOPED_KINDS, SCHEDULING_KINDS, is_custom_group
 from kube32_sim.features.preview.warnings import Kind, Warnings
+from kube32_sim.features.snapshot.foreign_workloads import default_revision_template
 
 _STRATEGIES: Mapping[tuple[str, str], Strategy] = {
     **pods.STRATEGIES,
@@ -123,6 +124,8 @@ def decode_existing(manifest: Manifest, resource_type: ResourceType, warnings: W
     # Apply kube32's defaults, which do not copy a pod's limits to its requests. If the pod comes from a server that
     # does copy them, it already has those requests.
     (KUBE32_STRATEGIES[POD.group_resource] if resource_type is POD else resource_type.strategy).set_defaults(obj)
+    if resource_type.kind == "ControllerRevision":
+        default_revision_template(obj)
     for field in unknown:
         warnings.add(Kind.INVALID_FIELD, manifest.display_name, problem=field_validation.format_unknown_field(field))
     return obj

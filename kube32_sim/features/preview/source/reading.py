@@ -4,6 +4,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import cache
+from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -35,6 +36,7 @@ from kube32_sim.features.preview.source.references import (
 from kube32_sim.features.preview.source.server_options import read_options
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Kind, Warnings
+from kube32_sim.features.snapshot.foreign_modules import ModuleCollector
 from kube32_sim.features.snapshot.reader import read_snapshot
 from kube32_sim.options.profiles import choose_profile
 from kube32_sim.storage.gc_pause import pause_gc
@@ -133,6 +135,17 @@ class StateBuilder:
         self.objects[key] += ({**item, "apiVersion": request.api_version, "kind": request.kind} for item in items)
         self.listed.add((key, request.namespace))
 
+    def extract_modules(self, pods: Iterable[JsonObject]) -> ModuleCollector:
+        """Replace the inline Wasm modules of the pods and workloads with their digests, as our server would have."""
+        modules = ModuleCollector()
+        for obj in chain(pods, *(self.objects.get(kind, ()) for kind in (*WORKLOAD_KINDS, "CronJob"))):
+            modules.extract(obj)
+        return modules
+
+    def add_modules(self, modules: ModuleCollector) -> None:
+        for blob in modules.iter_blobs():
+            self.objects["Blob"].append(blob)
+
     def list_policies(self) -> list[JsonObject]:
         return [*self.objects["ValidatingAdmissionPolicy"], *self.objects["MutatingAdmissionPolicy"]]
 
@@ -186,8 +199,14 @@ async def read_cluster(
             clock = await _read_clock(client, versions, has_profile=has_profile)
             options = read_options(clock)
             # Strict kubelets check each pod's WebAssembly module, which is stored in a Blob.
-            if strict or options.get("strict"):
+            loads_modules = strict or options.get("strict")
+            if loads_modules:
                 await _discover_and_list(client, builder, _BLOB_LIST)
+            if sim.GROUP not in versions and any(map(reports_free_resources, nodes.items)):
+                modules = builder.extract_modules(pods.items)
+                if loads_modules:
+                    await modules.download(client)
+                builder.add_modules(modules)
         except ApiError as error:
             raise PreviewError(f"cannot read the cluster at {access.server}: {error.message}") from error
         except UnreachableError as error:
@@ -195,12 +214,47 @@ async def read_cluster(
     builder.listed.add(("Pod", ""))
     settings = get_labels(clock)
     system = settings.get(sim.PROFILE_LABEL)
+    state = builder.build(nodes.items, pods.items)
     return replace(
-        builder.build(nodes.items, pods.items),
+        state if system else _apply_defaults(state),
         is_live=True,
         server_profile=choose_profile(system, settings.get(sim.SCHEDULER_LABEL)) if system else None,
         server_options=options,
     )
+
+
+def _apply_defaults(state: ClusterState) -> ClusterState:
+    """Return the state of another server as ours would store it, so that an unchanged manifest changes nothing.
+
+    Raises:
+        PreviewError: A Node cannot be decoded. kube32 stores almost anything, so any other object is only left out.
+    """
+    warnings = Warnings(state.warnings)
+
+    def decode_all(kind: str, objects: Iterable[JsonObject]) -> Iterator[JsonObject]:
+        resource_type = RESOURCE_TYPES[kind]
+        type_meta = {"apiVersion": resource_type.api_version, "kind": resource_type.kind}
+        for obj in objects:
+            manifest = Manifest(obj | type_meta, "the cluster", obj["metadata"].get("namespace") or "default")
+            try:
+                yield decode_existing(manifest, resource_type) | type_meta
+            except PreviewError as error:
+                if kind == "Node":
+                    raise
+                _warn_about_ignored(warnings, manifest, error)
+
+    with pause_gc():
+        decoded = {
+            kind: list(decode_all(kind, items)) for kind, items in state.objects.items() if kind in RESOURCE_TYPES
+        }
+        nodes = list(decode_all("Node", state.nodes))
+        pods = list(decode_all("Pod", state.pods))
+    return replace(state, nodes=nodes, pods=pods, objects={**state.objects, **decoded}, warnings=warnings)
+
+
+def _warn_about_ignored(warnings: Warnings, manifest: Manifest, error: PreviewError) -> None:
+    problem = "; ".join(str(error).splitlines())
+    warnings.add(Kind.INVALID_OBJECT, manifest.display_name, problem=problem, consequence="the object is ignored")
 
 
 def _raise_unless_refused(error: ApiError, subject: str) -> None:
@@ -313,6 +367,7 @@ def read_file(path: str) -> ClusterState:
         absent = [kind for kind in ("Pod", *_RESTRICTING_KINDS) if (kind, "") not in collector.listed]
         collector.warnings.add(Kind.KIND_NOT_EXPORTED, absent, path=path)
     pods = collector.objects.pop("Pod", [])
+    collector.add_modules(collector.extract_modules(pods))
     system = contents.header.get("profile")
     return replace(
         collector.build(nodes, pods),
@@ -398,12 +453,7 @@ class _FileCollector(StateBuilder):
             if manifest.kind.lower() in ("node", "nodes"):
                 self.problems.append(str(error))
             else:
-                self.warnings.add(
-                    Kind.INVALID_OBJECT,
-                    manifest.display_name,
-                    problem="; ".join(str(error).splitlines()),
-                    consequence="the object is ignored",
-                )
+                _warn_about_ignored(self.warnings, manifest, error)
 
     def _add(self, manifest: Manifest) -> None:
         kind = get_kind_key(manifest.api_version, manifest.kind)
