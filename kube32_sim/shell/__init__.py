@@ -16,13 +16,14 @@ at anything unknown. No library does that, and adapting one took threads, native
 """
 
 from kube32_sim.shell.errors import NotSimulated, StartError
-from kube32_sim.shell.session import Output, Session, is_simulated_program, list_simulated_programs
+from kube32_sim.shell.session import Session, is_simulated_program, list_simulated_programs
 from kube32_sim.shell.system.container import Container
 from kube32_sim.shell.system.image import Image, User
 from kube32_sim.shell.system.limits import Budget
 from kube32_sim.shell.system.loader import is_never_a_program
 from kube32_sim.shell.system.network import Destination, Response
 from kube32_sim.shell.system.signals import SIGNALS
+from kube32_sim.shell.system.streams import Output
 from kube32_sim.shell.system.volumes import Mount, Volume
 
 __all__ = [

@@ -3,7 +3,6 @@
 import posixpath
 from collections.abc import Callable, Mapping, Sequence
 from math import inf
-from typing import NamedTuple
 
 from kube32_sim.shell.errors import NotSimulated, StartError, UnknownFailure, unsupported
 from kube32_sim.shell.redaction import PUBLIC_TEXT, PublicText
@@ -13,20 +12,13 @@ from kube32_sim.shell.system.limits import BUFFER_BYTES, exceeded
 from kube32_sim.shell.system.loader import PROGRAM_DIRECTORIES, start_command
 from kube32_sim.shell.system.processes import Kernel, Program
 from kube32_sim.shell.system.signals import KILLED, SIGKILL, SIGNALS
+from kube32_sim.shell.system.streams import Output
 from kube32_sim.shell.system.terminal import Console
 from kube32_sim.shell.system.volumes import Volume
 from kube32_sim.shell.text import from_unicode
 
 # Each wake-up counts as this many steps, because the caller must set a timer and schedule a turn for it.
 _WAKE_STEPS = 5
-
-
-class Output(NamedTuple):
-    """Bytes that were written to standard output (descriptor 1) or standard error (2) at a Unix time."""
-
-    descriptor: int
-    data: bytes
-    time: float
 
 
 def _load_programs() -> Mapping[str, Program]:
@@ -137,7 +129,7 @@ class Session:
 
     @property
     def has_used_network(self) -> bool:
-        return self._kernel.has_used_network
+        return self._kernel.last_request_time is not None
 
     @property
     def failed_request(self) -> str | None:
@@ -244,7 +236,7 @@ class Session:
         return self._kernel.list_pids(text)
 
     def append_output(self, descriptor: int, data: bytes, time: float) -> None:
-        """Add output on behalf of another session, which has written to /proc/1/fd."""
+        """Add output on behalf of another session, which has written to /proc/1/fd, or of a loop's skipped round."""
         if self._output_bytes > self.max_burst_output:
             raise exceeded(f"{self.max_burst_output >> 20} MiB of output between two waits")
         self._output.append(Output(descriptor, data, time))

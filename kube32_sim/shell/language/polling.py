@@ -2,21 +2,27 @@
 
 `until nc -z db 5432; do sleep 2; done` has 43,200 rounds a day. Once a round has left everything as it found it, the
 next one does the same unless a Service or a file changes. So the loop sleeps until then, and resumes on its usual beat.
+
+A loop that prints skips only during an advance, so that its log never stops in real time. Afterwards, it repeats the
+output of the skipped rounds. That is much cheaper than running them, but still too much for a long advance.
 """
 
-from math import inf
+from collections.abc import Sequence
+from math import ceil, inf
 
 from kube32_sim.shell.language.state import Shell
-from kube32_sim.shell.system.streams import FileStream, PipeReader, PipeWriter
+from kube32_sim.shell.system.network import Network
+from kube32_sim.shell.system.streams import FileStream, Output, PipeReader, PipeWriter
 
-# A skipped round prints nothing. So a loop that prints first runs this many rounds, for whoever reads its log. After
-# that, it skips only to the end of an advance, and only if that is more than this many rounds away.
+# A loop prints at least this many rounds, for whoever reads its log. After that, it falls silent until the end of an
+# advance if that is more than this many rounds away.
 _PRINTED_ROUNDS = 300
 # Nothing announces a change to a mounted ConfigMap or Secret. A kubelet updates those about this often.
 _FILE_CHECK_SECONDS = 60
 # Real requests take time. After this many rounds that took none, each takes a second, or else a loop that counts its
 # rounds or watches the time would exceed the limit on steps.
 _INSTANT_ROUNDS = 1000
+_TOLERANCE_SECONDS = 1e-5
 
 
 class Poller:
@@ -50,20 +56,13 @@ class Poller:
         is_repeated = self._state == self._capture_state()
         self._repeated_rounds += is_repeated
         self._instant_rounds = 0 if period else self._instant_rounds + 1
-        network = kernel.container.network
-        assert network is not None
         self._steady_rounds = self._steady_rounds + 1 if is_repeated else 0
         self._silent_rounds = self._silent_rounds + 1 if kernel.console_writes == self._console_writes else 0
         # If pods take turns to answer, the loop must have tried all of them.
         is_steady = self._steady_rounds >= kernel.request_turns
         has_printed = self._silent_rounds < kernel.request_turns
-        is_long_advance = network.advance_end - process.meter.now > _PRINTED_ROUNDS * (period or 1)
-        may_fall_silent = is_long_advance and self._repeated_rounds >= _PRINTED_ROUNDS
-        if is_steady and (may_fall_silent or not has_printed) and self._is_alone():
-            if has_printed:
-                network.watch_advance()
-            await self._skip_rounds(period, network.advance_end - period if has_printed else inf)
-        elif self._instant_rounds > _INSTANT_ROUNDS:
+        has_skipped = is_steady and self._is_alone() and await self._skip_rounds(period, has_printed=has_printed)
+        if not has_skipped and self._instant_rounds > _INSTANT_ROUNDS:
             await process.sleep(1)
         self._state = self._capture_state()
         self._begin_round()
@@ -74,6 +73,7 @@ class Poller:
         self._requests = process.requests
         self._console_writes = process.kernel.console_writes
         self._header_reads = process.kernel.header_reads
+        self._had_session_to_itself = self._has_session_to_itself()
         self._file_calls = process.kernel.access.calls
 
     def _is_alone(self) -> bool:
@@ -81,6 +81,16 @@ class Poller:
         has_jobs = any(member.status is None for job in self._shell.jobs.values() for member in job)
         streams = self._shell.process.streams.values()
         return not has_jobs and not any(isinstance(each, FileStream | PipeReader | PipeWriter) for each in streams)
+
+    def _has_session_to_itself(self) -> bool:
+        """Return whether all other processes are ancestors that only wait for the loop, unlike `timeout`."""
+        process = self._shell.process
+        ancestors = 0
+        parent = process.parent
+        while parent is not None and parent.deadline == inf:
+            ancestors += 1
+            parent = parent.parent
+        return len(process.kernel.processes) == ancestors + 1
 
     def _capture_state(self) -> object:
         """Return a value that differs if anything has changed that could affect a round."""
@@ -92,13 +102,76 @@ class Poller:
             (shell.options, dict(shell.functions), dict(shell.traps)),
         )
 
-    async def _skip_rounds(self, period: float, until: float) -> None:
+    async def _skip_rounds(self, period: float, *, has_printed: bool) -> bool:
+        """Skip as many rounds of `period` seconds as possible, and return whether that was any."""
         process = self._shell.process
-        kernel = process.kernel
+        network = self._network
         start = process.meter.now
-        uses_files = kernel.access.calls != self._file_calls
-        self._steady_rounds = 0
-        kernel.watch_files()
-        await process.suspend(kernel.file_change, min(until, start + _FILE_CHECK_SECONDS) if uses_files else until)
+        remaining = network.advance_end - start
+        is_long_advance = remaining > _PRINTED_ROUNDS * (period or 1)
+        if not has_printed:
+            await self._wait_for_change(inf)
+        elif is_long_advance and self._repeated_rounds >= _PRINTED_ROUNDS:
+            network.watch_advance()
+            await self._wait_for_change(network.advance_end - period)
+        else:
+            return await self._replay_rounds(period)
         if period:
             await process.sleep((start - process.meter.now) % period)
+        return True
+
+    async def _replay_rounds(self, period: float) -> bool:
+        """Skip whole rounds within an advance, and then print what they would have. Return whether that was any."""
+        process = self._shell.process
+        start = process.meter.now
+        end = self._network.advance_end
+        # Stop where the loop may fall silent, so that no more than `_PRINTED_ROUNDS` are ever replayed at once.
+        if self._repeated_rounds < _PRINTED_ROUNDS:
+            end = min(end, start + (_PRINTED_ROUNDS - self._repeated_rounds) * period)
+        if self._has_used_files():
+            end = min(end, start + _FILE_CHECK_SECONDS, self._network.find_volume_update(self._started_at))
+        outputs = self._find_repeatable_output()
+        if not period or end < start + period or not outputs:
+            return False
+        self._network.watch_advance()
+        await self._wait_for_change(start + (end - start) // period * period)
+        rounds = ceil(round((process.meter.now - start) / period, 6))
+        self._repeated_rounds += rounds
+        for number in range(1, rounds + 1):
+            for descriptor, data, time in outputs:
+                due = time + number * period
+                # After a change, the last skipped round is still in progress. Unix times are rounded.
+                if due > process.meter.now + _TOLERANCE_SECONDS:
+                    await process.sleep(due - process.meter.now)
+                process.kernel.session.append_output(descriptor, data, due)
+        if (rest := start + rounds * period - process.meter.now) > _TOLERANCE_SECONDS:
+            await process.sleep(rest)
+        return True
+
+    def _find_repeatable_output(self) -> Sequence[Output]:
+        """Return what the current round has printed, or nothing if later rounds might print something else."""
+        kernel = self._shell.process.kernel
+        count = kernel.console_writes - self._console_writes
+        # A request later in the round would see a change that happens while the round is being skipped.
+        has_asked_first = kernel.last_request_time == self._started_at
+        is_own = self._had_session_to_itself and self._has_session_to_itself()
+        is_repeatable = has_asked_first and is_own and kernel.request_turns == 1
+        return [*kernel.recent_output][-count:] if is_repeatable and count <= len(kernel.recent_output) else ()
+
+    async def _wait_for_change(self, until: float) -> None:
+        """Wait for a change to a Service or a file, a signal, or a Unix time."""
+        process = self._shell.process
+        if self._has_used_files():
+            until = min(until, process.meter.now + _FILE_CHECK_SECONDS)
+        self._steady_rounds = 0
+        process.kernel.watch_files()
+        await process.suspend(process.kernel.file_change, until)
+
+    def _has_used_files(self) -> bool:
+        return self._shell.process.kernel.access.calls != self._file_calls
+
+    @property
+    def _network(self) -> Network:
+        network = self._shell.process.kernel.container.network
+        assert network is not None  # The loop has made a request.
+        return network

@@ -58,6 +58,9 @@ class Network(Protocol):
     def advance_end(self) -> float:
         """The Unix time to which the clock is being advanced. It is not in the future if no advance is in progress."""
 
+    def find_volume_update(self, after: float) -> float:
+        """Return the first Unix time after `after` at which a volume shows a change that is known now, or infinity."""
+
     def watch_advance(self) -> None:
         """Count it as a change if the clock stops short of `advance_end`."""
 

@@ -18,7 +18,7 @@ from kube32_sim.shell.system.limits import BUFFER_BYTES, BYTES_PER_STEP, MAX_PRO
 from kube32_sim.shell.system.meter import Meter
 from kube32_sim.shell.system.mounts import UNKNOWN_DIRECTORY, create_error
 from kube32_sim.shell.system.signals import KILLED, SIGKILL, SIGPIPE, SIGWINCH
-from kube32_sim.shell.system.streams import Device, FileStream, Stream, WaitQueue
+from kube32_sim.shell.system.streams import Device, FileStream, Output, Stream, WaitQueue
 from kube32_sim.shell.text import is_digits
 
 Main = Callable[["Process"], Coroutine[Any, Any, int]]
@@ -29,6 +29,9 @@ _PROCESS_BYTES = 4096
 _SPAWN_STEPS = 3
 # Implementations of pgrep cut long command lines at different lengths, but all of them read this much.
 _LISTED_BYTES = 1000
+# A polling loop repeats these writes up to 300 times at once, which must stay below the limit on output.
+_MAX_RECENT_WRITES = 12
+_MAX_RECENT_WRITE_BYTES = 1000
 _STANDARD_PATHS = {"/dev/stdin": 0, "/dev/stdout": 1, "/dev/stderr": 2}
 _MAIN_OUTPUT_PATHS = {"/proc/1/fd/1": 1, "/proc/1/fd/2": 2}
 
@@ -118,7 +121,7 @@ class Process:
             await self.suspend(deadline=deadline)
 
     def count_request(self) -> None:
-        self.kernel.has_used_network = True
+        self.kernel.last_request_time = self.meter.now
         self.requests += 1
         if self.parent is not None:
             self.parent.count_request()
@@ -279,6 +282,7 @@ class Kernel:
         interactive_shell: The shell that reads commands from a user, if any. When one is not simulated, that shell
             prints the reason and continues. Without one, the session ends.
         volatile_calls: Counts the calls that may do something else when repeated, such as reading the clock.
+        recent_output: The latest writes to the console, without a gap, which a polling loop may repeat.
         request_turns: The highest `Destination.turns` so far.
         header_reads: Counts the successful replies whose headers, which are unknown, the script could read.
         failed_request: See `Session.failed_request`.
@@ -311,9 +315,10 @@ class Kernel:
         self.process_exit = WaitQueue()
         self.file_change = WaitQueue()
         self.has_slept = False
-        self.has_used_network = False
+        self.last_request_time: float | None = None
         self.volatile_calls = 0
         self.console_writes = 0
+        self.recent_output: tuple[Output, ...] = ()
         self.request_turns = 1
         self.header_reads = 0
         self.failed_request: str | None = None
@@ -367,6 +372,15 @@ class Kernel:
         for process in self.processes:
             if process.deadline <= self.meter.now:
                 process.wake()
+
+    def note_output(self, descriptor: int, text: str, *, is_verbatim: bool) -> None:
+        """Record a write to the console. A terminal does not pass text on verbatim."""
+        self.console_writes += 1
+        if is_verbatim and self.last_request_time is not None and len(text) <= _MAX_RECENT_WRITE_BYTES:
+            output = Output(descriptor, text.encode("latin-1"), self.meter.now)
+            self.recent_output = (*self.recent_output, output)[-_MAX_RECENT_WRITES:]
+        else:
+            self.recent_output = ()
 
     def read_clock(self) -> float:
         self.volatile_calls += 1

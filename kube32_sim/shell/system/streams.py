@@ -4,11 +4,20 @@ import errno
 import types
 from collections import deque
 from collections.abc import Callable, Generator
+from typing import NamedTuple
 
 from kube32_sim.shell.system.files import Files, OpenMode
 from kube32_sim.shell.system.limits import BUFFER_BYTES
 from kube32_sim.shell.system.meter import Meter
 from kube32_sim.shell.system.mounts import create_error
+
+
+class Output(NamedTuple):
+    """Bytes that were written to standard output (descriptor 1) or standard error (2) at a Unix time."""
+
+    descriptor: int
+    data: bytes
+    time: float
 
 
 class WaitQueue:

@@ -66,7 +66,7 @@ class Console:
     async def write(self, descriptor: int, text: str) -> None:
         while self.is_full:
             await self._drained.wait()
-        self._kernel.console_writes += 1
+        self._kernel.note_output(descriptor, text, is_verbatim=not self._is_terminal)
         self._burst += len(text)
         if self._burst > self._max_burst:
             # Reset the count, so that an interactive shell can print this error without exceeding the limit again.

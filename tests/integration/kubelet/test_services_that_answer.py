@@ -416,6 +416,42 @@ async def test_waiting_loop_logs_its_first_rounds(pods):
     assert await pods.read_log() == "waiting\n" * 300
 
 
+async def test_short_advances_repeat_a_loops_output_without_running_its_rounds(pods):
+    await add_service(pods)
+    await pods.create(script("until nc -z web 80; do echo waiting; sleep 1; echo still; sleep 1; done"), wait=10)
+    steps = count_steps(pods)
+    for _ in range(10):
+        await pods.advance(300)
+    assert await pods.read_log() == "waiting\nstill\n" * 1505 + "waiting\n"
+    assert count_steps(pods) - steps < 2000  # A round has about 30.
+
+
+@pytest.mark.parametrize(
+    ("text", "log"),
+    [
+        ("until nc -z web 80; do echo a; sleep 2; done; echo up", "a\n" * 26 + "up\n"),
+        ("while sleep 2; do nc -z web 80 && break; echo a; done; echo up", "a\n" * 25 + "up\n"),
+        ("timeout 21 sh -c 'until nc -z web 80; do echo a; sleep 2; done'; echo late", "a\n" * 11 + "late\n"),
+    ],
+)
+async def test_loop_that_ends_within_an_advance_logs_each_round(pods, text, log):
+    await add_service(pods)
+    await pods.set_behavior(match={"container": "server"}, readyAfter="51s")
+    await add_server(pods)
+    await pods.create(script(text), restartPolicy="Never", wait=300)
+    assert await pods.read_log() == log
+
+
+async def test_loop_that_prints_sees_a_changed_config_map_on_time(pods):
+    await add_service(pods)
+    await pods.client.create(CONFIG_MAPS, "default", {"metadata": {"name": "c"}, "data": {"host": "web"}})
+    main = script("until nc -z $(cat /shared/host) 443; do echo waiting; sleep 2; done", **SHARED)
+    await pods.create(main, volumes=[{"name": "shared", "configMap": {"name": "c"}}], restartPolicy="Never", wait=10)
+    await pods.client.patch(CONFIG_MAPS, "default", "c", {"data": {"host": "kubernetes"}})
+    await pods.advance(300)
+    assert (await pods.read_log()).count("waiting") <= 45  # The kubelet syncs volumes within 90 seconds.
+
+
 async def test_log_of_a_loop_continues_after_a_long_advance(pods):
     await add_website(pods)
     await pods.create(script("while true; do wget -qO- http://web; sleep 2; done"), wait=DAY + 1)
@@ -448,7 +484,7 @@ def test_only_a_long_wait_skips_the_rounds_of_a_loop_that_prints(clock):
         loop = script("until nc -z db.default.svc 80 2>/dev/null; do echo waiting; sleep 1; done")
         cluster.create(manifest("Pod", "loop", spec={"containers": [loop]}))
         cluster.advance("1s")
-        assert count_rounds_in_wait(10_000) < 400
+        assert count_rounds_in_wait(10_000) < 700  # The first 300 rounds, and up to as many until it counts as long.
         assert count_rounds_in_wait(200) >= 200
 
 

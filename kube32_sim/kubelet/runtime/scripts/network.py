@@ -4,6 +4,7 @@ import re
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from math import inf
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.clock.timers import Callback
@@ -253,6 +254,9 @@ class ContainerNetwork:
     @property
     def advance_end(self) -> float:
         return self._owner.clock.advance_end
+
+    def find_volume_update(self, after: float) -> float:
+        return min((held.until for held in self._owner.record.held_sources.values() if held.until > after), default=inf)
 
     def watch_advance(self) -> None:
         self._owner.clock.advance_watchers[self.note_change] = None
