@@ -62,6 +62,15 @@ async def run_suite(count: int, profile: str = "kube32", *options: str) -> list[
 
 async def run_tests(source: str, count: int, *options: str, root: Path = ROOT) -> list[tuple[float, ...]]:
     """Run a module of `count` tests. Return the wall and CPU seconds of each, and the resident megabytes after it."""
+    output = await run_pytest(source, *options, root=root)
+    lines = [line.partition("took ")[2].split() for line in output.splitlines() if "took " in line]
+    if len(lines) != count:
+        raise RuntimeError(f"the suite did not run {count} tests: {output[-500:]}")
+    return [tuple(map(float, line)) for line in lines]
+
+
+async def run_pytest(source: str, *options: str, root: Path = ROOT) -> str:
+    """Run a module of tests, and return the output."""
     with tempfile.TemporaryDirectory() as folder:
         _write_suite(Path(folder), source)
         path = os.pathsep.join((str(root), str(root / "controllers")))
@@ -70,10 +79,9 @@ async def run_tests(source: str, count: int, *options: str, root: Path = ROOT) -
         pipe = asyncio.subprocess.PIPE
         process = await asyncio.create_subprocess_exec(*command, cwd=folder, env=environment, stdout=pipe)
         output, _ = await process.communicate()
-    lines = [line.partition("took ")[2].split() for line in output.decode().splitlines() if "took " in line]
-    if process.returncode or len(lines) != count:
+    if process.returncode:
         raise RuntimeError(f"the suite failed: {output.decode()[-500:]}")
-    return [tuple(map(float, line)) for line in lines]
+    return output.decode()
 
 
 async def measure_fixture_overhead(bench: Bench) -> list[Measurement]:

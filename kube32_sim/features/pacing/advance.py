@@ -48,6 +48,8 @@ async def advance_clock(
         if isinstance(clock, TickingClock) and seconds > 0:
             programs.report_blocked_tasks(warn)
             if programs.reaction_time:
+                if not is_remote:
+                    await programs.wait_for_queued_jobs()
                 pacer = stack.enter_context(closing(AdvancePacer(clock, programs, warn, is_remote=is_remote)))
                 pauses = pacer if await pacer.begin() else None
         if seconds > 0 and clock.mode != "Real" and not is_remote:
@@ -88,7 +90,9 @@ class AdvancePacer:
             self._programs.kubelets.wait_notice = ""
         # The test was blocked, so code that has appeared meanwhile is no new program for the next advance to wait for.
         if not self._is_remote:
-            self._programs.started_code = self._code
+            # A pool's thread that is between two jobs of a program must not start anew with the next one.
+            resting = self._programs.started_code & self._programs.list_idle_helpers()
+            self._programs.started_code = self._code | resting
 
     async def begin(self) -> bool:
         """Wait for the programs that are still starting or reacting, and return whether any may follow the advance."""

@@ -7,7 +7,6 @@ import threading
 from collections.abc import Iterable
 from contextlib import suppress
 from contextvars import ContextVar
-from traceback import walk_stack
 from typing import Any
 
 from kube32_sim.apimachinery.util.threads import get_thread_name, list_threads
@@ -26,7 +25,6 @@ BLOCKING_METHOD: ContextVar[str | None] = ContextVar("blocking_method", default=
 """The name of the current operation, if its caller blocks an event loop that has other tasks."""
 
 _RUNNER_MODULES = ("anyio._backends", "ipykernel")  # Their tasks only run a test or a notebook's cell.
-_POOL_MODULE = "concurrent.futures.thread"
 
 
 def list_other_tasks() -> frozenset[asyncio.Task[Any]]:
@@ -44,16 +42,6 @@ def _exclude_tasks(tasks: Iterable[asyncio.Task[Any]], modules: Iterable[str]) -
     return {
         task for task, function in functions.items() if not (function and function.co_filename.startswith(prefixes))
     }
-
-
-def is_idle_pool_worker(code: Code) -> bool:
-    """Return whether this is a thread of a `ThreadPoolExecutor` that has no job, as after a call of `to_thread`."""
-    top = sys._current_frames().get(code.ident or 0) if isinstance(code, threading.Thread) else None
-    frames = [frame for frame, _ in walk_stack(top)] if top else []
-    # A pool has no public way to tell. During a job, the stack has two of its `run` methods. With only one, the thread
-    # is delivering the result, which can wake the job's caller before the thread is back in its loop.
-    pool_calls = [each.f_code.co_name for each in frames if each.f_globals.get("__name__") == _POOL_MODULE]
-    return pool_calls in (["_worker"], ["run", "_worker"])
 
 
 def describe_code(code: Code) -> str:

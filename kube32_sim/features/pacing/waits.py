@@ -45,8 +45,8 @@ class WaitPacer:
         self._warn = warn
         self._has_checked_tasks = False
         self._has_skipped = False
-        is_paced = isinstance(clock, TickingClock) and programs.reaction_time > 0
-        self._awaits_startup = is_paced and programs.count_startup_in_wait(programs.list_code(), 0.0)
+        self._must_find_new_code = isinstance(clock, TickingClock) and programs.reaction_time > 0
+        self._awaits_startup = False
         self._read_uptime = programs.kubelets.read_uptime
         self._driver = ClockDriver(clock, skip_idle=skip_idle)
         self._driver.set_ceiling(clock.now())  # A fast clock could pass the timeout before the first step.
@@ -73,6 +73,10 @@ class WaitPacer:
         """Move the clock or let real time pass, and return False when the wait has timed out."""
         clock = self._clock
         programs = self._programs
+        if self._must_find_new_code:
+            self._must_find_new_code = False
+            await programs.wait_for_queued_jobs()
+            self._awaits_startup = programs.count_startup_in_wait(programs.list_code(), 0.0)
         step_start = self._read_uptime()
         is_held = isinstance(clock, VirtualClock) and programs.needs_real_time
         if isinstance(clock, TickingClock):

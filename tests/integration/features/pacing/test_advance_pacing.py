@@ -317,6 +317,38 @@ def test_poller_in_a_new_pool_is_waited_for() -> None:
         assert program.done()
 
 
+def test_idle_thread_of_a_pool_gets_no_pause(pauses: list[float]) -> None:
+    with ThreadPoolExecutor(1) as pool, build_cluster() as kube32:
+        pool.submit(read_readiness, kube32).result()
+        kube32.fault(BOARD, "partitioned:25s")
+        kube32.advance("3m")
+    assert pauses == []
+
+
+@pytest.mark.usefixtures("short_interval")
+def test_job_that_is_queued_for_an_idle_thread_runs_before_an_advance() -> None:
+    with ThreadPoolExecutor(1) as pool, build_cluster() as kube32:
+        pool.submit(int).result()
+        job = pool.submit(lambda: compute(0.1) or kube32.now.timestamp())
+        kube32.advance("1h")
+        assert job.result() < EPOCH + 60
+
+
+@pytest.mark.slow
+def test_blocking_api_of_kr8s_leaves_no_program_behind() -> None:
+    """It starts one thread for the whole process, so only a new process has it younger than its cluster."""
+    code = """
+import kr8s
+from kube32_sim import Cluster
+from tests.support.handles import get_engine
+from tests.support.waiting import until
+with Cluster(clock="ticking") as cluster:
+    assert list(kr8s.api(kubeconfig=str(cluster.kubeconfig)).get("nodes"))
+    until(lambda: not get_engine(cluster).programs.list_code(), "idle threads")
+"""
+    subprocess.run([sys.executable, "-c", code], check=True)
+
+
 def test_wait_skips_no_time_while_a_program_starts() -> None:
     times = []
     with build_cluster() as kube32:
