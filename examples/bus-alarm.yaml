@@ -14,4 +14,4 @@ spec:
   containers:
     - name: alarm
       image: wasm://embedded/echo
-      resources: {limits: {memory: 8Ki, esp32.io/i2c-bus-0: "1"}}
+      resources: {limits: {memory: 12Ki, esp32.io/i2c-bus-0: "1"}}

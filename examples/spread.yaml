@@ -16,4 +16,4 @@ spec:
       containers:
         - name: echo
           image: wasm://embedded/echo
-          resources: {requests: {cpu: 100m, memory: 8Ki}}
+          resources: {requests: {cpu: 100m, memory: 12Ki}}
