@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 
+from kube32_sim.options.scheduling import BASELINE_SCHEDULING, RELEASE_0_2_SCHEDULING, SchedulingRules
 from kube32_sim.options.traits import KUBE32_TRAITS, Traits
 from kube32_sim.options.workloads import WorkloadRules
 
@@ -15,6 +16,7 @@ class Firmware:
         name: The value of `--firmware`.
         version: The version that simulated boards report until they are updated.
         traits: What its control plane has.
+        scheduling: What its scheduler considers.
         default_memory: What the scheduler counts for a pod that declares no memory.
         grace_period: The seconds that a deleted pod gets by default, or None if its spec decides.
         max_pods: The number of unfinished pods that a board accepts, or None if there is no limit.
@@ -30,6 +32,7 @@ class Firmware:
     version: str
     default_memory: int
     traits: Traits = KUBE32_TRAITS
+    scheduling: SchedulingRules = BASELINE_SCHEDULING
     grace_period: int | None = 30
     max_pods: int | None = None
     has_constant_memory: bool = False
@@ -58,6 +61,7 @@ RELEASE_0_2 = replace(
     RELEASE_0_1,
     name="0.2",
     version="0.2.0",
+    scheduling=RELEASE_0_2_SCHEDULING,
     grace_period=None,
     traits=replace(
         KUBE32_TRAITS,

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 log = logging.getLogger(__name__)
 
 
-def load_algorithm(name: str) -> type[SchedulingAlgorithm]:
+def load_algorithm(name: str, firmware: Firmware = BASELINE) -> type[SchedulingAlgorithm]:
     """Return the algorithm for a validated `--scheduler-profile` value. Only that one is imported, to start faster."""
     if name == "kubernetes":
         from kube32_sim.scheduler.kubernetes.algorithm import KubernetesAlgorithm
@@ -26,6 +26,10 @@ def load_algorithm(name: str) -> type[SchedulingAlgorithm]:
         from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
 
         return KestrelAlgorithm
+    if firmware.scheduling.honors_constraints:
+        from kube32_sim.scheduler.kube32.plugin_algorithm import Kube32PluginAlgorithm
+
+        return Kube32PluginAlgorithm
     return Kube32Algorithm
 
 
@@ -34,7 +38,7 @@ def create_algorithm(
 ) -> SchedulingAlgorithm:
     """Create an algorithm. `document` is a `--scheduler-config`, whose warnings are logged."""
     if document is None:
-        create: Callable[..., SchedulingAlgorithm] = load_algorithm(name)
+        create: Callable[..., SchedulingAlgorithm] = load_algorithm(name, firmware)
         if name == "kestrel":
             return create(firmware, strict=strict)
         return create() if name == "kubernetes" else create(firmware)

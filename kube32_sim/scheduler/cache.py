@@ -24,6 +24,7 @@ from kube32_sim.apis.core.pod.state import (
     is_terminating,
     list_container_statuses,
 )
+from kube32_sim.apis.kube32.local_claims import find_mounted_claim
 from kube32_sim.apis.sim.annotations import Preemption, get_preemption
 from kube32_sim.kestrel.bindings import Bindings, Pod
 from kube32_sim.kestrel.models import ZONE, Amounts, Node, PodSpec, Taint
@@ -78,6 +79,7 @@ class PodInfo:
         assumed: The pod counts on `node`, but is not bound yet.
         is_preemptor: The pod is nominated, or has been bound since then and its kubelet has not tried it yet.
         lacks_config: It waits for a ConfigMap or Secret. This is set only if the model counts charges.
+        claim: The name of the claim that it mounts. This is set only if the model binds local claims.
     """
 
     key: str
@@ -99,6 +101,7 @@ class PodInfo:
     assumed: bool = False
     is_preemptor: bool = False
     lacks_config: bool = False
+    claim: str | None = None
 
     @property
     def attempt_key(self) -> tuple[str, int | None]:
@@ -169,6 +172,7 @@ class ResourceModel:
             the board looks fuller than it is for that long, and a preemption would evict more pods than it needs.
         requeues_victims: A preempted pod without a controller is placed again.
         counts_charges: Decisions depend on which pods hold memory on a board, and which wait for it.
+        binds_local_claims: A claim belongs to the node of its first pod. `related_kinds` must then include claims.
         load_order: Sort key that recovers the binding order of stored pods, if the order matters.
         related_kinds: The kinds besides Node and Pod that the algorithm reads.
         constant_resources: The resources from which no node is taken to subtract its pods. A node's annotations
@@ -185,6 +189,7 @@ class ResourceModel:
     remembers_reported_pods: bool = False
     requeues_victims: bool = False
     counts_charges: bool = False
+    binds_local_claims: bool = False
     load_order: Callable[[JsonObject], tuple[str, int, str]] | None = None
     related_kinds: Mapping[GroupResource, str] = field(default_factory=dict)
     constant_resources: tuple[str, ...] = ()
@@ -495,6 +500,7 @@ class SchedulerCache:
             has_controller=get_controller_of(obj) is not None,
             preemption=get_preemption(obj) if self.model.requeues_victims else None,
             lacks_config=self.model.counts_charges and _lacks_config(status),
+            claim=find_mounted_claim(obj["spec"]) if self.model.binds_local_claims else None,
         )
 
     def read_incoming_pod(self, obj: JsonObject) -> PodInfo:

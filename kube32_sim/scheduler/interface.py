@@ -1,4 +1,4 @@
-"""Define the interface that the three scheduling algorithms implement.
+"""Define the interface that the scheduling algorithms implement.
 
 Live scheduling, preview and capacity planning all get their decisions here. An algorithm never binds a pod.
 """
@@ -62,12 +62,17 @@ class SchedulingAlgorithm(ABC):
         handled_fields: The fields of a pod's spec that kube32 ignores, and that this algorithm either honors or has
             warnings of its own for.
         honored_taint_effects: The effects of the taints that this algorithm considers.
+        binds_on_creation: Its scheduler binds a pod in the write that creates it, and not in a later one.
+        has_plugin_filters: It has filters and scores that `model.policy` does not describe. So callers must ask the
+            algorithm, and must change a node by its object, because `SchedulerCache.restrict_node` lifts no cordon.
     """
 
     name: ClassVar[str]
     model: ResourceModel
     handled_fields: ClassVar[tuple[str, ...]] = ()
     honored_taint_effects: ClassVar[tuple[str, ...]] = ()
+    binds_on_creation: ClassVar[bool] = True
+    has_plugin_filters: ClassVar[bool] = False
 
     def __init__(self) -> None:
         self.cache = SchedulerCache(self.model)

@@ -143,7 +143,8 @@ class KestrelScheduler(BoardScheduler):
         evictions = plan_preemptions(pod, decision, lister, now=now, annotate=build_record)
         if pod["metadata"]["uid"] in self.preemptions and self._frees_board_at_once(decision):
             # Replacements with a `nodeName` bypass the scheduler, so the next ones would arrive before the next pass.
-            return *evictions, *build_bind_actions(pod, decision.nominated)
+            claim_binding = self._plan_claim_binding(pod, decision.nominated, lister)
+            return *evictions, *claim_binding, *build_bind_actions(pod, decision.nominated)
         return *plan_nomination(pod, decision, self._get_failure_time(now)), *evictions
 
     def _frees_board_at_once(self, decision: Decision) -> bool:

@@ -1,11 +1,11 @@
 """Bind pods to boards as kube32's scheduler does.
 
 pod is created          bound in the same write, or stored as Unschedulable (`bind_on_create`)
+it mounts a claim       stored without a node, because the claim must be bound first (`claim_binding.py`)
 every pass              pending pods are tried again, oldest first (`_try_pending_pod`)
 its node is missing     unbound, so that it is scheduled again (`Kube32Scheduler`)
 
-This module acts on the choice of a node. The choice itself is made by `kube32_sim.scheduler.kube32`, with Kestrel's
-filters and scores.
+This module acts on the choice of a node. The choice itself is made by `kube32_sim.scheduler.kube32`.
 """
 
 from collections.abc import Iterator
@@ -22,6 +22,7 @@ from kube32_controllers.common.scheduler import (
 )
 from kube32_controllers.common.util.pod_conditions import with_condition
 from kube32_controllers.common.util.unbinding import UNBIND, build_unbound_pod, may_unbind
+from kube32_controllers.kube32.claim_binding import plan_claim_binding
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.apimachinery.meta import get_namespaced_name
 from kube32_sim.apimachinery.types import JsonObject
@@ -29,7 +30,7 @@ from kube32_sim.apimachinery.util.causes import Cause, ObjectRef, record_placeme
 from kube32_sim.apimachinery.util.metrics import stopwatch
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apis.sim.annotations import get_preemption
-from kube32_sim.client import PODS
+from kube32_sim.client import CLAIMS, NODES, PODS
 from kube32_sim.client.runtime.controller import Action, Emit, Lister, ReconcileResult, Update, build_object_reference
 from kube32_sim.scheduler.cache import PodInfo, get_scheduled_condition
 from kube32_sim.scheduler.interface import Decision, SchedulingAlgorithm
@@ -51,6 +52,8 @@ class BoardScheduler(Scheduler):
             return
         started = stopwatch()
         info = self.cache.read_incoming_pod(pod)
+        if info.claim is not None:
+            return  # A creation that fails, or is a dry run, must not bind the claim. So the next pass does both.
         self.on_attempt(pod, info)
         decision = self._schedule_new_pod(pod, info, now)
         if decision.node is None:
@@ -76,9 +79,17 @@ class BoardScheduler(Scheduler):
             actions = self._plan_failure(pod, decision, lister, format_rfc3339(now))
             return self._retry_later(info, actions, interval=self._interval, now=now)
         placement = self.algorithm.describe(decision)
-        return ReconcileResult(
-            build_bind_actions(pod, decision.node, placement=placement, reset=self.resets_conditions)
-        )
+        actions = build_bind_actions(pod, decision.node, placement=placement, reset=self.resets_conditions)
+        return ReconcileResult((*self._plan_claim_binding(pod, decision.node, lister), *actions))
+
+    def _plan_claim_binding(self, pod: JsonObject, node_name: str, lister: Lister) -> Iterator[Action]:
+        """Yield the writes that must precede the binding of a pending pod to a node that has passed the filters."""
+        if (name := self.cache.waiting[get_namespaced_name(pod)].claim) is not None:
+            claim = lister.get(CLAIMS, pod["metadata"]["namespace"], name)
+            node = lister.get(NODES, "", node_name)
+            assert claim is not None
+            assert node is not None
+            yield from plan_claim_binding(pod, claim, node)
 
     def _plan_failure(self, pod: JsonObject, decision: Decision, lister: Lister, now: str) -> tuple[Action, ...]:
         """Return the actions for a pod that fits on no node."""

@@ -29,6 +29,7 @@ from kube32_sim.scheduler.kestrel.translation.held_resources import (
     require_held_memory,
     require_held_pins,
 )
+from kube32_sim.scheduler.kube32.claims import restrict_to_claim
 from kube32_sim.scheduler.policy_algorithm import PolicyAlgorithm
 
 
@@ -56,12 +57,13 @@ class KestrelAlgorithm(PolicyAlgorithm):
         return "; ".join(map(str, list_refusals(self.cache, pod.requirements, pod.key)))
 
     def schedule(self, pod: PodInfo) -> Decision:
-        if pod.is_requeued:
-            pod = replace(pod, requirements=replace(pod.requirements, spec=self.build_checked_spec(pod)))
+        spec = self.build_checked_spec(pod) if pod.is_requeued else restrict_to_claim(self.cache, pod)
+        if spec is not pod.requirements.spec:
+            pod = replace(pod, requirements=replace(pod.requirements, spec=spec))
         return super().schedule(pod)
 
     def build_checked_spec(self, pod: PodInfo) -> PodSpec:
-        spec = pod.requirements.spec
+        spec = restrict_to_claim(self.cache, pod)
         if not pod.is_requeued and not pod.nominated:
             return self.board_memory.avoid_reserved_memory(spec)
         self.board_memory.refresh()

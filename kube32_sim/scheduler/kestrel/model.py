@@ -23,6 +23,7 @@ from kube32_sim.scheduler.kestrel.translation.objects import (
 from kube32_sim.scheduler.kestrel.translation.resources import (
     RESOURCES,
 )
+from kube32_sim.scheduler.kube32.claims import CLAIM_KINDS
 
 
 def _read_node(obj: JsonObject) -> Node:
@@ -71,4 +72,10 @@ MODEL = ResourceModel(
 def build_model(firmware: Firmware, overhead: Overhead) -> ResourceModel:
     """Return the model for boards that run a firmware, and add `overhead` to a pod's charge."""
     constant = MEMORY_RESOURCES if firmware.has_constant_memory else ()
-    return replace(MODEL, read_pod=partial(_read_pod, overhead=overhead), constant_resources=constant)
+    return replace(
+        MODEL,
+        read_pod=partial(_read_pod, overhead=overhead),
+        constant_resources=constant,
+        binds_local_claims=firmware.scheduling.binds_local_claims,
+        related_kinds=CLAIM_KINDS if firmware.scheduling.binds_local_claims else {},
+    )

@@ -1,6 +1,7 @@
 """Convert Nodes and Pods to the amounts of memory, GPIO pins and peripherals that kube32 schedules by."""
 
 from collections import Counter
+from collections.abc import Iterator
 from dataclasses import replace
 from functools import lru_cache, partial
 
@@ -15,6 +16,9 @@ from kube32_sim.kestrel.models import Amounts, Node, PodSpec, Request, ResourceC
 from kube32_sim.kestrel.policies import SchedulingPolicy
 from kube32_sim.options import BASELINE, Firmware
 from kube32_sim.scheduler.cache import PodInfo, PodRequirements, ResourceModel
+from kube32_sim.scheduler.kube32.claims import CLAIM_KINDS
+from kube32_sim.scheduler.kube32.units import list_units
+from kube32_sim.scheduler.kubernetes.requests import parse_amounts
 
 _PREFIX = "esp32.io/"
 _ALIAS_PREFIX = "esp.io/"
@@ -35,53 +39,81 @@ KUBE32 = SchedulingPolicy(
 
 POD_SLOTS = "pods"  # follows the policy's other resources if the firmware limits the number of pods
 UNLIMITED_PODS = 1 << 31  # the slots of a node that reports no limit
-_POD_SLOT_CHECK = ResourceCheck(len(KUBE32.fitted), 1, "Too many pods")
+CPU = "cpu"  # in millicores; comes last if the firmware counts it
+_CHECK_ORDER = (POD_SLOTS, "memory", CPU, *KUBE32.fitted[1:])
 _ALIAS_NAME_PAIRS = [(name.replace(_PREFIX, _ALIAS_PREFIX), name) for name in KUBE32.fitted]
 
 
 def compute_pod_request(spec: JsonObject, node_name: str = "", *, firmware: Firmware = BASELINE) -> Request:
     """Compute the resource request of a pod spec.
 
-    Init containers are ignored, and so are the limits of a container that has any request. A request for a specific
-    bus, such as `esp32.io/i2c-bus-0`, counts as one bus regardless of its quantity. `node_name` restricts the pod to
-    one node; `spec.nodeName` does not, because it only records a binding.
+    Init containers are ignored. `node_name` restricts the pod to one node; `spec.nodeName` does not, because it only
+    records a binding.
     """
-    relevant = _list_declared(spec), spec.get("overhead"), spec.get("nodeSelector")
+    relevant = list_declared_requests(spec, firmware), spec.get("overhead"), spec.get("nodeSelector")
     return _decode_request(orjson.dumps(relevant), node_name, firmware)
 
 
 def list_named_units(spec: JsonObject) -> set[str]:
     """Return the specific pins, channels and buses that a pod spec requests, such as `esp32.io/i2c-bus-0`."""
-    names = (name.replace(_ALIAS_PREFIX, _PREFIX) for quantities in _list_declared(spec) for name in quantities)
+    declared = list_declared_requests(spec, BASELINE)
+    names = (name.replace(_ALIAS_PREFIX, _PREFIX) for quantities in declared for name in quantities)
     return {name for name in names if name.startswith(tuple(UNIT_PREFIXES))}
 
 
-def _list_declared(spec: JsonObject) -> list[JsonObject]:
+def list_declared_requests(spec: JsonObject, firmware: Firmware) -> list[JsonObject]:
+    """Return each container's requests, with its limits as their defaults as far as the firmware uses them."""
     resources = [container.get("resources") or {} for container in spec.get("containers") or ()]
+    if firmware.scheduling.defaults_each_request:
+        return [(entry.get("limits") or {}) | (entry.get("requests") or {}) for entry in resources]
     return [entry.get("requests") or entry.get("limits") or {} for entry in resources]
+
+
+def list_resources(firmware: Firmware) -> tuple[str, ...]:
+    """Return the resources that a firmware counts, in the order of its amounts."""
+    slots = (POD_SLOTS,) if firmware.max_pods else ()
+    cpu = (CPU,) if firmware.scheduling.counts_cpu else ()
+    return *KUBE32.fitted, *slots, *cpu
 
 
 @lru_cache(maxsize=4096)
 def _decode_request(encoded: bytes, node_name: str, firmware: Firmware) -> Request:
     """Build a request from a JSON-encoded partial spec. Most pods have equal requests, so cache the result."""
     declared, overhead, node_selector = orjson.loads(encoded)
-    totals = Counter[str]()
+    overhead = overhead or {}
+    totals = Counter(_iter_counted_units(declared, firmware))
     for quantities in declared:
         totals.update(index_amounts_by_name(_read_tracked_amounts(quantities)))
-        names = [name.replace(_ALIAS_PREFIX, _PREFIX) for name in quantities]
-        totals.update(counted for name in names for prefix, counted in NAMED_BUSES.items() if name.startswith(prefix))
-    totals["memory"] = (totals["memory"] or firmware.default_memory) + parse_amount((overhead or {}).get("memory", 0))
-    amounts = tuple(totals[name] for name in KUBE32.fitted)
+    totals["memory"] = (totals["memory"] or firmware.default_memory) + parse_amount(overhead.get("memory", 0))
+    totals[POD_SLOTS] = 1
+    totals[CPU] = sum(map(_read_millicores, (*declared, overhead)))
+    resources = list_resources(firmware)
+    amounts = tuple(totals[name] for name in resources)
     checks = tuple(
-        ResourceCheck(index, totals[name], f"Insufficient {name}")
-        for index, name in enumerate(KUBE32.fitted)
-        if totals[name] > 0
+        ResourceCheck(resources.index(name), totals[name], _format_shortage(name))
+        for name in _CHECK_ORDER
+        if name in resources and totals[name] > 0
     )
-    if firmware.max_pods:
-        amounts = (*amounts, 1)
-        checks = (_POD_SLOT_CHECK, *checks)
     selector = tuple(sorted((node_selector or {}).items()))
     return _intern_requirements(Request(amounts, checks, selector, node_name=node_name)).spec.request
+
+
+def _iter_counted_units(declared: list[JsonObject], firmware: Firmware) -> Iterator[str]:
+    """Yield a resource for each specific unit that counts as one of that resource, such as `esp32.io/i2c-bus-0`."""
+    if firmware.scheduling.counts_named_pins:  # A pin that is only read counts as none.
+        yield from filter(None, (UNIT_PREFIXES.get(_PREFIX + unit.prefix) for unit in list_units(declared)))
+        return
+    # A bus counts regardless of its quantity.
+    for name in (name.replace(_ALIAS_PREFIX, _PREFIX) for quantities in declared for name in quantities):
+        yield from (counted for prefix, counted in NAMED_BUSES.items() if name.startswith(prefix))
+
+
+def _read_millicores(quantities: JsonObject) -> int:
+    return parse_amounts({CPU: quantities[CPU]})[CPU] if CPU in quantities else 0
+
+
+def _format_shortage(resource: str) -> str:
+    return "Too many pods" if resource == POD_SLOTS else f"Insufficient {resource}"
 
 
 @lru_cache(maxsize=4096)
@@ -90,7 +122,8 @@ def _intern_requirements(request: Request) -> PodRequirements:
     return PodRequirements(PodSpec(request), request.amounts)
 
 
-def _read_pod(firmware: Firmware, pod: JsonObject, previous: PodInfo | None) -> PodRequirements:
+def read_pod(firmware: Firmware, pod: JsonObject, previous: PodInfo | None) -> PodRequirements:
+    """Return a pod's amounts and node selector."""
     if previous:
         return previous.requirements
     spec = pod.get("spec") or {}
@@ -134,13 +167,14 @@ def read_node(node: JsonObject, firmware: Firmware = BASELINE) -> Node:
     capacity = status.get("capacity") or {}
     offered = allocatable or capacity
     slots = (min(parse_amount(offered.get(POD_SLOTS)) or UNLIMITED_PODS, UNLIMITED_PODS),) if firmware.max_pods else ()
-    reported = _read_tracked_amounts(offered) + slots
+    cpu = (_read_millicores(offered),) if firmware.scheduling.counts_cpu else ()
+    reported = _read_tracked_amounts(offered) + slots + cpu
     return Node(
         metadata["name"],
         zone="",
         labels=metadata.get("labels") or {},
         taints=(),
-        capacity=_read_tracked_amounts(allocatable | capacity) + slots,
+        capacity=_read_tracked_amounts(allocatable | capacity) + slots + cpu,
         free=reported,
         allocatable=reported,
         unschedulable_reason=_get_unschedulable_reason(node),
@@ -148,18 +182,20 @@ def read_node(node: JsonObject, firmware: Firmware = BASELINE) -> Node:
 
 
 def index_amounts_by_name(amounts: Amounts) -> dict[str, int]:
-    """Return the amounts keyed by resource name, without the pod slots."""
+    """Return the amounts keyed by resource name, without the pod slots and the CPU."""
     return dict(zip(KUBE32.fitted, amounts, strict=False))
 
 
 def build_model(firmware: Firmware) -> ResourceModel:
     """Return the model of the scheduler in a version of kube32."""
-    resources = (*KUBE32.fitted, POD_SLOTS) if firmware.max_pods else KUBE32.fitted
+    resources = list_resources(firmware)
     return ResourceModel(
         replace(KUBE32, fitted=resources, defaults={"memory": firmware.default_memory}),
         resources,
         partial(read_node, firmware=firmware),
-        partial(_read_pod, firmware),
+        partial(read_pod, firmware),
         schedules_all_pods=True,
-        constant_resources=(*MEMORY_RESOURCES, POD_SLOTS) if firmware.has_constant_memory else (),
+        binds_local_claims=firmware.scheduling.binds_local_claims,
+        related_kinds=CLAIM_KINDS if firmware.scheduling.binds_local_claims else {},
+        constant_resources=(*MEMORY_RESOURCES, POD_SLOTS, CPU) if firmware.has_constant_memory else (),
     )

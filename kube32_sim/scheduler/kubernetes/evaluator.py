@@ -1,6 +1,6 @@
 """Run scheduling cycles on a snapshot, and convert their arrays to results by node name."""
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import replace
 from functools import cached_property
 from itertools import compress
@@ -12,36 +12,45 @@ from kube32_sim.kestrel.models import PodSpec
 from kube32_sim.scheduler.cache import SchedulerCache
 from kube32_sim.scheduler.interface import Decision
 from kube32_sim.scheduler.kubernetes.model import KubernetesPod
-from kube32_sim.scheduler.kubernetes.pipeline import Diagnosis, run_filters, run_scores
+from kube32_sim.scheduler.kubernetes.pipeline import Diagnosis, Steps, run_filters, run_scores, select_steps
 from kube32_sim.scheduler.kubernetes.plugins.volumes import select_volumes
 from kube32_sim.scheduler.kubernetes.preemption import preempt
-from kube32_sim.scheduler.kubernetes.profiles import SchedulerConfig
+from kube32_sim.scheduler.kubernetes.profiles import KubeSchedulerProfile, SchedulerConfig
 from kube32_sim.scheduler.kubernetes.snapshot import Numbers, SchedulingCycle, Snapshot
 
 ScoredNode = tuple[int, str]
+_INFEASIBLE = np.iinfo(np.int64).min  # below every total score, which can be negative under kube32
 
 
 class _Evaluation:
     """The filter results of one pod, and its weighted scores by plugin, which are computed on first use."""
 
-    def __init__(self, cycle: SchedulingCycle) -> None:
+    def __init__(self, cycle: SchedulingCycle, steps: Steps) -> None:
         self.cycle = cycle
-        self.diagnosis = run_filters(cycle)
+        self.diagnosis = run_filters(cycle, steps)
+        self._steps = steps
 
     @cached_property
     def scores(self) -> dict[str, Numbers]:
-        return run_scores(self.cycle, self.diagnosis.feasible) if self.diagnosis.feasible.any() else {}
+        return run_scores(self.cycle, self._steps, self.diagnosis.feasible) if self.diagnosis.feasible.any() else {}
 
 
 class CycleEvaluator:
     """Evaluator of pods against the current state of a scheduler cache.
 
-    `runner_up` is the score and name of the second-best node in the last selection, or None.
+    `runner_up` is the score and name of the second-best node in the last selection, or None. `get_steps` returns the
+    filters and scores for a pod's profile.
     """
 
-    def __init__(self, cache: SchedulerCache, config: SchedulerConfig) -> None:
+    def __init__(
+        self,
+        cache: SchedulerCache,
+        config: SchedulerConfig,
+        get_steps: Callable[[KubeSchedulerProfile], Steps] = select_steps,
+    ) -> None:
         self.runner_up: ScoredNode | None = None
         self._cache = cache
+        self._get_steps = get_steps
         self._snapshot = Snapshot(cache, config)
         self._decisions: dict[PodSpec, tuple[Decision, ScoredNode | None]] = {}
         self._position = -1
@@ -68,7 +77,7 @@ class CycleEvaluator:
         rows = self._snapshot.rows
         if cycle.pod.blocked_reason or not rows:
             return Decision(None, cycle.pod.blocked_reason or "no nodes available to schedule pods")
-        evaluation = _Evaluation(cycle)
+        evaluation = _Evaluation(cycle, self._get_steps(cycle.profile))
         diagnosis = evaluation.diagnosis
         devices = diagnosis.devices
         if devices is not None and devices.waiting_reason:
@@ -97,13 +106,13 @@ class CycleEvaluator:
 
         Ties go to the node whose name sorts first, whereas kube-scheduler breaks them at random.
         """
-        totals = np.where(evaluation.diagnosis.feasible, sum(evaluation.scores.values()), -1)
+        totals = np.where(evaluation.diagnosis.feasible, sum(evaluation.scores.values()), _INFEASIBLE)
         names = self._snapshot.names
         best = int(totals.argmax())
         score = int(totals[best])
-        totals[best] = -1
+        totals[best] = _INFEASIBLE
         second = int(totals.argmax())
-        self.runner_up = (int(totals[second]), names[second]) if totals[second] >= 0 else None
+        self.runner_up = (int(totals[second]), names[second]) if totals[second] > _INFEASIBLE else None
         return score, names[best]
 
     def explain_rejections(self, spec: PodSpec, names: Iterable[str]) -> dict[str, str]:
@@ -142,7 +151,8 @@ class CycleEvaluator:
             position, evaluation = self._latest
             if position == self._cache.position and evaluation.cycle.pod == spec:
                 return evaluation
-        return _Evaluation(self._start_cycle(spec))
+        cycle = self._start_cycle(spec)
+        return _Evaluation(cycle, self._get_steps(cycle.profile))
 
     def _start_cycle(self, spec: PodSpec) -> SchedulingCycle:
         assert isinstance(spec, KubernetesPod)

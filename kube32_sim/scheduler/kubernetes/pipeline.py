@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from kube32_sim.scheduler.kubernetes.plugins.dynamic_resources import DynamicResources
 
 Filter = Callable[[SchedulingCycle], Iterable[Rejection]]
+Score = Callable[[SchedulingCycle, Mask], Numbers | None]
 
 # Each table maps the name of a plugin in `profiles.PLUGINS` to its steps.
 NODE_FILTERS: dict[str, tuple[Filter, ...]] = {
@@ -53,7 +54,7 @@ TOPOLOGY_FILTERS: dict[str, tuple[Filter, ...]] = {
         inter_pod_affinity.filter_existing_anti_affinity,
     ),
 }
-SCORES = {
+SCORES: dict[str, Score] = {
     "TaintToleration": node_constraints.score_taints,
     "NodeAffinity": node_constraints.score_node_affinity,
     "NodeResourcesFit": node_resources.score_resources,
@@ -65,16 +66,19 @@ SCORES = {
 
 
 class Steps(NamedTuple):
-    """The steps of the plugins that a profile enables."""
+    """The steps of the plugins that a profile enables. `scores` has each score plugin and its weight, by name."""
 
     pre_filters: list[Callable[[SchedulingCycle], str]]
     node: list[Filter]
     capacity: list[Filter]
     topology: list[Filter]
+    scores: dict[str, tuple[Score, int]]
 
 
 @lru_cache(maxsize=64)
-def _select_steps(profile: KubeSchedulerProfile) -> Steps:
+def select_steps(profile: KubeSchedulerProfile) -> Steps:
+    """Return the steps of kube-scheduler's plugins."""
+
     def select(table: Mapping[str, tuple[Filter, ...]]) -> list[Filter]:
         return [step for name in profile.filters for step in table.get(name, ())]
 
@@ -83,6 +87,7 @@ def _select_steps(profile: KubeSchedulerProfile) -> Steps:
         node=[node_constraints.filter_restricted, *select(NODE_FILTERS)],
         capacity=select(CAPACITY_FILTERS),
         topology=select(TOPOLOGY_FILTERS),
+        scores={name: (SCORES[name], weight) for name, weight in profile.scores.items() if name in SCORES},
     )
     if "NodeAffinity" in profile.pre_filters:
         steps.pre_filters.append(node_constraints.check_named_nodes)
@@ -129,13 +134,12 @@ class Diagnosis:
         return format_fit_error(counts, len(self.feasible))
 
 
-def run_filters(cycle: SchedulingCycle) -> Diagnosis:
+def run_filters(cycle: SchedulingCycle, steps: Steps) -> Diagnosis:
     """Run the filter plugins on all nodes, and return the feasible nodes and the rejections.
 
     A node must pass twice: with and without the pods of equal or higher priority that are nominated to it.
     """
     snapshot = cycle.snapshot
-    steps = _select_steps(cycle.profile)
     diagnosis = _run_pre_filters(cycle, steps)
     if diagnosis.pre_filter_reason:
         return diagnosis
@@ -198,17 +202,17 @@ def _filter_with_nominated_pods(cycle: SchedulingCycle, row: int) -> list[Reject
 
 
 def _find_first_rejections(cycle: SchedulingCycle, row: int) -> list[Rejection]:
-    steps = _select_steps(cycle.profile)
+    steps = select_steps(cycle.profile)
     for plugin in steps.capacity + steps.topology:
         if rejections := [rejection for rejection in plugin(cycle) if rejection.nodes[row]]:
             return rejections
     return []
 
 
-def run_scores(cycle: SchedulingCycle, feasible: Mask) -> dict[str, Numbers]:
+def run_scores(cycle: SchedulingCycle, steps: Steps, feasible: Mask) -> dict[str, Numbers]:
     """Return the weighted scores of the plugins that apply to the pod. At least one node must be feasible."""
     return {
         name: scores if weight == 1 else scores * weight
-        for name, weight in cycle.profile.scores.items()
-        if name in SCORES and (scores := SCORES[name](cycle, feasible)) is not None
+        for name, (plugin, weight) in steps.scores.items()
+        if (scores := plugin(cycle, feasible)) is not None
     }

@@ -6,7 +6,7 @@ The functions must be pure, and callers must not modify the arrays.
 """
 
 from collections import Counter
-from collections.abc import Callable, Hashable
+from collections.abc import Callable, Hashable, Iterable
 from dataclasses import dataclass, field, replace
 from typing import Any, NamedTuple, cast
 
@@ -20,6 +20,7 @@ from kube32_sim.scheduler.cache import SchedulerCache
 from kube32_sim.scheduler.kubernetes.constraints import PodTerm
 from kube32_sim.scheduler.kubernetes.model import KubernetesNode, KubernetesPod
 from kube32_sim.scheduler.kubernetes.profiles import DEFAULT_PROFILE, KubeSchedulerProfile, SchedulerConfig
+from kube32_sim.scheduler.kubernetes.requests import MAX_AMOUNT
 
 Mask = NDArray[np.bool_]
 Numbers = NDArray[np.int64]
@@ -103,6 +104,8 @@ class Snapshot:
         self._log_start = 0  # position of the first entry that has not been trimmed
         self._position = self._layout = -1
         self._indexes: dict[Hashable, tuple[int, Any]] = {}  # (object version, index)
+        self._free: Numbers | None = None
+        self._free_position = -1
 
     def update(self) -> None:
         """Update the snapshot with the nodes and pod assignments that have changed since the last call."""
@@ -117,6 +120,7 @@ class Snapshot:
             self.rows = {name: row for row, name in enumerate(self.names)}
             self._node_results.clear()
             self._pod_sums.clear()
+            self._free = None
             self._log = []
         if len(self._log) > MAX_LOG_LENGTH:
             trimmed = len(self._log) - MAX_LOG_LENGTH // 2
@@ -224,11 +228,28 @@ class Snapshot:
         self._node_results[key] = (values, self._log_start + len(self._log))
         return values
 
+    def get_free_amounts(self) -> Numbers:
+        """Return `Node.free`, from 0 to `MAX_AMOUNT`, as an array of the nodes for each resource of the model."""
+        table = self.cache.table
+        changed = table.list_changed_since(self._free_position)
+        if self._free is None or changed is None:
+            self._free = np.zeros((len(table.policy.fitted), len(self.names)), np.int64)
+            changed = self.names
+        for name in changed:
+            self._free[:, self.rows[name]] = [min(max(amount, 0), MAX_AMOUNT) for amount in table.nodes[name].free]
+        self._free_position = table.position
+        return self._free
+
     def create_zero_array(self) -> Numbers:
         return np.zeros(len(self.names), np.int64)
 
     def select_all_nodes(self) -> Mask:
         return ~np.zeros(len(self.names), np.bool_)
+
+    def select_all_nodes_except(self, names: Iterable[str]) -> Mask:
+        nodes = self.select_all_nodes()
+        nodes[[self.rows[name] for name in names if name in self.rows]] = False
+        return nodes
 
 
 @dataclass(slots=True)

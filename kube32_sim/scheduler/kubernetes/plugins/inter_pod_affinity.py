@@ -1,6 +1,7 @@
 """The InterPodAffinity plugin."""
 
 from collections.abc import Iterable, Iterator
+from functools import reduce
 
 import numpy as np
 
@@ -9,62 +10,87 @@ from kube32_sim.scheduler.kubernetes.constraints import PodTerm
 from kube32_sim.scheduler.kubernetes.model import KubernetesPod
 from kube32_sim.scheduler.kubernetes.snapshot import MAX_SCORE, Mask, Numbers, Rejection, SchedulingCycle
 
+REASON_AFFINITY = "node(s) didn't match pod affinity rules"
+REASON_ANTI_AFFINITY = "node(s) didn't match pod anti-affinity rules"
+REASON_EXISTING_ANTI_AFFINITY = "node(s) didn't satisfy existing pods anti-affinity rules"
+
+Violation = tuple[str, Mask]
+"""The topology key of a term, and the nodes on which the incoming pod would violate that term."""
+
 
 def filter_affinity(cycle: SchedulingCycle) -> Iterator[Rejection]:
-    """Reject nodes that do not satisfy the incoming pod's required pod affinity.
+    if violations := list_affinity_violations(cycle):
+        yield Rejection(_merge_violations(violations), REASON_AFFINITY)
+
+
+def filter_anti_affinity(cycle: SchedulingCycle) -> Iterator[Rejection]:
+    if violations := list_anti_affinity_violations(cycle):
+        yield Rejection(_merge_violations(violations), REASON_ANTI_AFFINITY, resolvable=True)
+
+
+def filter_existing_anti_affinity(cycle: SchedulingCycle) -> Iterator[Rejection]:
+    if violations := list_existing_anti_affinity_violations(cycle):
+        yield Rejection(_merge_violations(violations), REASON_EXISTING_ANTI_AFFINITY, resolvable=True)
+
+
+def _merge_violations(violations: list[Violation]) -> Mask:
+    return reduce(np.logical_or, (nodes for _, nodes in violations))
+
+
+def list_affinity_violations(cycle: SchedulingCycle) -> list[Violation]:
+    """Return the nodes that do not satisfy the incoming pod's required pod affinity.
 
     For each term, the node's topology domain must contain a pod that matches all terms. If no domain has such a pod and
     the incoming pod matches its own terms, any node with the topology labels passes.
     """
     if not cycle.pod.affinity:
-        return
+        return []
     terms = [_resolve_namespaces(cycle, term) for term in cycle.pod.affinity]
     counts = cycle.sum_pods(_matches_all_terms, *terms)
     topologies = [cycle.snapshot.get_topology(term.topology_key) for term in terms]
     satisfied = [topology.sum_by_domain(counts) > 0 for topology in topologies]
-    if not np.any(satisfied) and _matches_all_terms(
-        cycle.pod, *terms
-    ):  # The first pod of a group may start in any domain.
+    # The first pod of a group may start in any domain.
+    if not np.any(satisfied) and _matches_all_terms(cycle.pod, *terms):
         satisfied = [topology.labeled for topology in topologies]
-    yield Rejection(~np.all(satisfied, axis=0), "node(s) didn't match pod affinity rules")
+    return [(term.topology_key, ~nodes) for term, nodes in zip(terms, satisfied, strict=True)]
 
 
-def filter_anti_affinity(cycle: SchedulingCycle) -> Iterator[Rejection]:
-    """Reject nodes whose topology domain has a pod that matches the incoming pod's required anti-affinity."""
-    if cycle.pod.anti_affinity:
-        conflicts = (
-            sum((_count_matches(cycle, term) for term in cycle.pod.anti_affinity), cycle.snapshot.create_zero_array())
-            > 0
-        )
-        yield Rejection(conflicts, "node(s) didn't match pod anti-affinity rules", resolvable=True)
+def list_anti_affinity_violations(cycle: SchedulingCycle) -> list[Violation]:
+    """Return the nodes whose topology domain has a pod that matches the incoming pod's required anti-affinity."""
+    return [(term.topology_key, _count_matches(cycle, term) > 0) for term in cycle.pod.anti_affinity]
 
 
-def filter_existing_anti_affinity(cycle: SchedulingCycle) -> Iterator[Rejection]:
-    """Reject nodes whose topology domain has a pod whose required anti-affinity matches the incoming pod."""
+def list_existing_anti_affinity_violations(cycle: SchedulingCycle) -> list[Violation]:
+    """Return the nodes whose topology domain has a pod whose required anti-affinity matches the incoming pod."""
     snapshot = cycle.snapshot
     pod = cycle.pod
     terms = _find_terms_selecting_pod(cycle, snapshot.anti_affinity)
     # kube-scheduler skips the plugin, and so ignores nominated pods, unless it has another term to check.
-    if cycle.changes and (
-        pod.affinity or pod.anti_affinity or _find_conflicts(SchedulingCycle(snapshot, pod), terms).any()
-    ):
+    if cycle.changes and (pod.affinity or pod.anti_affinity or _has_conflicts(SchedulingCycle(snapshot, pod), terms)):
         terms |= _find_terms_selecting_pod(
             cycle, {term for change in cycle.changes for term in change.pod.anti_affinity}
         )
-    if terms:
-        reason = "node(s) didn't satisfy existing pods anti-affinity rules"
-        yield Rejection(_find_conflicts(cycle, terms), reason, resolvable=True)
+    return [(term.topology_key, _count_declarations(cycle, term) > 0) for term in terms]
 
 
-def _find_conflicts(cycle: SchedulingCycle, terms: Iterable[PodTerm]) -> Mask:
-    return sum((_count_declarations(cycle, term) for term in terms), cycle.snapshot.create_zero_array()) > 0
+def _has_conflicts(cycle: SchedulingCycle, terms: Iterable[PodTerm]) -> bool:
+    return any(_count_declarations(cycle, term).any() for term in terms)
 
 
 def score_inter_pod_affinity(cycle: SchedulingCycle, feasible: Mask) -> Numbers | None:
-    """Score nodes from 0 to 100 by inter-pod affinity, or return None if no term affects any node.
+    """Score nodes from 0 to 100 by inter-pod affinity, or return None if no term affects any node."""
+    scores = sum_affinity_weights(cycle)
+    if scores is None:
+        return None
+    lowest = int(scores[feasible].min())
+    highest = int(scores[feasible].max())
+    return (MAX_SCORE * ((scores - lowest) / max(highest - lowest, 1))).astype(np.int64)
 
-    The score is the normalized sum of the weights of the incoming pod's preferred terms and of the existing pods' terms
-    that select the incoming pod.
+
+def sum_affinity_weights(cycle: SchedulingCycle) -> Numbers | None:
+    """Sum the weights of the incoming pod's preferred terms, and of the existing pods' terms that select that pod.
+
+    Return None if no term affects any node.
     """
     if cycle.profile.ignore_preferred_terms_of_existing_pods and not cycle.pod.preferred_pods:
         return None
@@ -74,10 +100,7 @@ def score_inter_pod_affinity(cycle: SchedulingCycle, feasible: Mask) -> Numbers 
         parts.append(weight * _count_declarations(cycle, term))
     if not any(map(np.count_nonzero, parts)):
         return None
-    scores = sum(parts, cycle.snapshot.create_zero_array())
-    lowest = int(scores[feasible].min())
-    highest = int(scores[feasible].max())
-    return (MAX_SCORE * ((scores - lowest) / max(highest - lowest, 1))).astype(np.int64)
+    return sum(parts, cycle.snapshot.create_zero_array())
 
 
 def _count_matches(cycle: SchedulingCycle, term: PodTerm) -> Numbers:

@@ -31,29 +31,21 @@ def _is_cordoned(node: KubernetesNode, tolerations: tuple[Toleration, ...]) -> b
 
 def filter_node_name(cycle: SchedulingCycle) -> Iterator[Rejection]:
     if name := cycle.pod.request.node_name:
-        yield Rejection(
-            _select_all_nodes_except(cycle.snapshot, {name}), "node(s) didn't match the requested node name"
-        )
-
-
-def _select_all_nodes_except(snapshot: Snapshot, names: set[str]) -> Mask:
-    nodes = snapshot.select_all_nodes()
-    nodes[[snapshot.rows[name] for name in names if name in snapshot.rows]] = False
-    return nodes
+        yield Rejection(cycle.snapshot.select_all_nodes_except({name}), "node(s) didn't match the requested node name")
 
 
 def filter_taints(cycle: SchedulingCycle) -> Iterator[Rejection]:
-    yield Rejection(select_untolerated_nodes(cycle), REASON_TAINT)
+    yield Rejection(select_untolerated_nodes(cycle.snapshot, cycle.pod.request.tolerations), REASON_TAINT)
 
 
-def select_untolerated_nodes(cycle: SchedulingCycle) -> Mask:
-    return cycle.snapshot.select_nodes(_has_untolerated_taint, cycle.pod.request.tolerations)
+def select_untolerated_nodes(snapshot: Snapshot, tolerations: tuple[Toleration, ...]) -> Mask:
+    return snapshot.select_nodes(_has_untolerated_taint, tolerations)
 
 
 def score_taints(cycle: SchedulingCycle, feasible: Mask) -> Numbers:
     """Prefer nodes with fewer untolerated PreferNoSchedule taints."""
     return MAX_SCORE - _normalize_scores(
-        cycle.snapshot.map_nodes(_count_soft_taints, cycle.pod.request.tolerations), feasible
+        cycle.snapshot.map_nodes(count_soft_taints, cycle.pod.request.tolerations), feasible
     )
 
 
@@ -61,7 +53,7 @@ def _has_untolerated_taint(node: KubernetesNode, tolerations: tuple[Toleration, 
     return not all(_is_tolerated(taint, tolerations) for taint in node.taints)
 
 
-def _count_soft_taints(node: KubernetesNode, tolerations: tuple[Toleration, ...]) -> int:
+def count_soft_taints(node: KubernetesNode, tolerations: tuple[Toleration, ...]) -> int:
     return sum(not _is_tolerated(taint, tolerations) for taint in node.soft_taints)
 
 
@@ -77,7 +69,7 @@ def filter_named_nodes(cycle: SchedulingCycle) -> Iterator[Rejection]:
     """Reject nodes that the required node affinity excludes by name, as it does for DaemonSet pods."""
     if names := find_allowed_node_names(cycle.pod.required_nodes):
         yield Rejection(
-            _select_all_nodes_except(cycle.snapshot, names), "node(s) didn't satisfy plugin(s) [NodeAffinity]"
+            cycle.snapshot.select_all_nodes_except(names), "node(s) didn't satisfy plugin(s) [NodeAffinity]"
         )
 
 
@@ -123,10 +115,10 @@ def score_node_affinity(cycle: SchedulingCycle, feasible: Mask) -> Numbers | Non
     Return None if neither the pod nor its profile has such terms.
     """
     terms = cycle.pod.preferred_nodes + cycle.profile.added_preferred_nodes
-    return _normalize_scores(cycle.snapshot.map_nodes(_sum_weights, terms), feasible) if terms else None
+    return _normalize_scores(cycle.snapshot.map_nodes(sum_weights, terms), feasible) if terms else None
 
 
-def _sum_weights(node: KubernetesNode, terms: tuple[tuple[int, NodeTerm], ...]) -> int:
+def sum_weights(node: KubernetesNode, terms: tuple[tuple[int, NodeTerm], ...]) -> int:
     return sum(weight for weight, term in terms if term.matches(node.name, node.labels))
 
 

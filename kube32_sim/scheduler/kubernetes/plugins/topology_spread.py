@@ -16,6 +16,7 @@ from kube32_sim.scheduler.kubernetes.plugins.node_constraints import (
 from kube32_sim.scheduler.kubernetes.snapshot import MAX_SCORE, Mask, Numbers, Rejection, SchedulingCycle
 
 REASON = "node(s) didn't match pod topology spread constraints"
+REASON_MISSING_LABEL = f"{REASON} (missing required label)"
 DEFAULT_MAX_SKEW = {HOSTNAME_LABEL: 3, ZONE_LABEL: 5}
 SPREAD_OWNERS = (("v1", "ReplicationController"), ("apps/v1", "ReplicaSet"), ("apps/v1", "StatefulSet"))
 
@@ -25,15 +26,14 @@ def filter_topology_spread(cycle: SchedulingCycle) -> Iterator[Rejection]:
     constraints = [constraint for constraint in _list_constraints(cycle) if constraint.required]
     if not constraints:
         return
-    labeled = _select_labeled_nodes(cycle, constraints)
+    labeled = select_labeled_nodes(cycle, constraints)
     remaining = cycle.snapshot.select_all_nodes()
     for constraint in constraints:
         topology = cycle.snapshot.get_topology(constraint.topology_key)
-        eligible = _select_eligible_nodes(cycle, constraint, labeled)
-        counts = topology.sum_by_domain(_count_pods(cycle, constraint) * eligible)
+        counts, eligible = count_pods_by_domain(cycle, constraint, labeled)
         minimum = counts[eligible].min() if topology.count_domains(eligible) >= constraint.min_domains else 0
         skewed = counts + constraint.selector.matches(cycle.pod.pod_labels) - minimum > constraint.max_skew
-        yield Rejection(remaining & ~topology.labeled, f"{REASON} (missing required label)")
+        yield Rejection(remaining & ~topology.labeled, REASON_MISSING_LABEL)
         remaining &= topology.labeled
         yield Rejection(remaining & skewed, REASON, resolvable=True)
         remaining &= ~skewed
@@ -53,7 +53,7 @@ def score_topology_spread(cycle: SchedulingCycle, feasible: Mask) -> Numbers | N
         constraints = [SpreadConstraint(selector, key, max_skew) for key, max_skew in DEFAULT_MAX_SKEW.items()]
     if not constraints:
         return None
-    labeled = _select_labeled_nodes(cycle, explicit)
+    labeled = select_labeled_nodes(cycle, explicit)
     scored = feasible & labeled
     crowding = np.zeros(len(feasible))
     if not scored.any():
@@ -62,12 +62,12 @@ def score_topology_spread(cycle: SchedulingCycle, feasible: Mask) -> Numbers | N
         topology = cycle.snapshot.get_topology(constraint.topology_key)
         if not np.count_nonzero(topology.labeled):
             continue
-        counts = _count_pods(cycle, constraint)
         if constraint.topology_key == HOSTNAME_LABEL:
+            counts = _count_pods(cycle, constraint)
             domains = int(np.count_nonzero(scored))
         else:
             domains = topology.count_domains(scored)
-            counts = topology.sum_by_domain(counts * _select_eligible_nodes(cycle, constraint, labeled))
+            counts, _ = count_pods_by_domain(cycle, constraint, labeled)
         crowding += (counts * log(domains + 2) + (constraint.max_skew - 1)) * topology.labeled
     rounded = (crowding + 0.5).astype(np.int64)
     candidates = rounded[scored]
@@ -107,18 +107,27 @@ def _deduce_selector(cycle: SchedulingCycle) -> LabelSelector | None:
     return intern_selector(*requirements, *(Requirement(key, "=", (value,)) for key, value in labels.items()))
 
 
-def _select_labeled_nodes(cycle: SchedulingCycle, constraints: list[SpreadConstraint]) -> Mask:
+def select_labeled_nodes(cycle: SchedulingCycle, constraints: list[SpreadConstraint]) -> Mask:
     nodes = cycle.snapshot.select_all_nodes()
     for constraint in constraints:
         nodes &= cycle.snapshot.get_topology(constraint.topology_key).labeled
     return nodes
 
 
+def count_pods_by_domain(cycle: SchedulingCycle, constraint: SpreadConstraint, nodes: Mask) -> tuple[Numbers, Mask]:
+    """Return the number of matching pods in each node's domain, and those of `nodes` whose pods were counted."""
+    eligible = _select_eligible_nodes(cycle, constraint, nodes)
+    topology = cycle.snapshot.get_topology(constraint.topology_key)
+    return topology.sum_by_domain(_count_pods(cycle, constraint) * eligible), eligible
+
+
 def _select_eligible_nodes(cycle: SchedulingCycle, constraint: SpreadConstraint, nodes: Mask) -> Mask:
     """Return the subset of `nodes` that a constraint's `nodeAffinityPolicy` and `nodeTaintsPolicy` include."""
     if constraint.honors_affinity:
         nodes = nodes & compute_node_affinity_mask(cycle)
-    return nodes & ~select_untolerated_nodes(cycle) if constraint.honors_taints else nodes
+    if constraint.honors_taints:
+        nodes = nodes & ~select_untolerated_nodes(cycle.snapshot, cycle.pod.request.tolerations)
+    return nodes
 
 
 def _count_pods(cycle: SchedulingCycle, constraint: SpreadConstraint) -> Numbers:
