@@ -15,6 +15,7 @@ from kube32_sim.apimachinery.meta import get_annotations, get_controller_of, get
 from kube32_sim.apimachinery.serializer.decode import DecodeError, decode_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.defaults import set_pod_template_defaults
+from kube32_sim.apis.kube32.strategy import DRIVERS
 
 _TEMPLATE_SCHEMA = "io.k8s.api.core.v1.PodTemplateSpec"
 
@@ -46,6 +47,8 @@ def adopt_driver_pod(pod: JsonObject, device: JsonObject) -> None:
 
     This assumes that the pod is up to date, because kube32 replaces it as soon as its Device changes.
     """
+    if get_nested(device, "spec.driver") not in DRIVERS:  # A later firmware may have more of them.
+        return
     spec = pod["spec"]
     port = next(iter(spec["containers"][0].get("ports") or ()), {}).get("containerPort")
     node = {
