@@ -10,13 +10,13 @@ import uvloop
 
 from benchmarks import (
     boards,
+    bystander,
     clock,
     custom_resources,
     durability,
     etcd,
     fixtures,
     footprint,
-    guess,
     kube_scheduler,
     kubelet_scripts,
     lists,
@@ -83,7 +83,7 @@ BENCHMARKS: dict[str, Benchmark] = {
     "template": templates.measure_template,
     "fixture": fixtures.measure_fixture_overhead,
     "isolation": fixtures.measure_isolation_overhead,
-    "guess": guess.measure_guess,
+    "bystander": bystander.measure_bystander,
     "later-tests": fixtures.measure_later_tests,
     "repeated-crds": repeated_work.measure_repeated_crds,
     "waiting-victims": repeated_work.measure_waiting_victims,

@@ -14,7 +14,6 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from kube32_sim.options import OptionError
 from kube32_sim.testing.isolation.plugin import ensure_isolation
 from kube32_sim.testing.options import (
     FACTORY_FIXTURE,
@@ -22,10 +21,6 @@ from kube32_sim.testing.options import (
     SESSION_FIXTURE,
     TEMPLATE_FIXTURE,
     add_warning,
-    build_options,
-    merge_markers,
-    read_settings,
-    resolve_paths,
 )
 
 if TYPE_CHECKING:
@@ -96,11 +91,16 @@ def start_cluster(
         pytest.UsageError: An option is invalid, or the store cannot be opened.
     """
     from kube32_sim.cluster.python_api.handle import Cluster, Kube32, get_running_cluster
+    from kube32_sim.options import OptionError
     from kube32_sim.storage.interface import StoreError
+    from kube32_sim.testing.cluster_options import build_options, merge_markers, read_settings, resolve_paths
     from kube32_sim.testing.hints import replace_flags, reword_hints
 
     isolation = ensure_isolation(config)
-    settings = {name: isolation.expand_home(text) for name, text in read_settings(config).items()}
+    settings = {
+        name: isolation.expand_home(value) if isinstance(value, str) else value
+        for name, value in read_settings(config).items()
+    }
     markers = [resolve_paths(config, marker) for marker in markers]
     try:
         if template is None:

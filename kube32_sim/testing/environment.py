@@ -1,11 +1,23 @@
 """Handle the environment variables that could lead a test or a checked script to a real cluster or to a proxy."""
 
+import os
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 
 CLUSTER_SELECTORS = re.compile(r"KUBERNETES_(SERVICE_.*|MASTER)|HELM_KUBE.*|K8S_AUTH_.*|KUBE_(CONFIG_PATHS?|HOST)")
 """The variables with which in-cluster clients, Helm, Ansible and Terraform select a cluster despite $KUBECONFIG."""
+ISOLATED_VARIABLES = re.compile(f"{CLUSTER_SELECTORS.pattern}|KUBECONFIG|KUBECACHEDIR|KUBERC")
+"""The variables that isolation sets or removes whenever the default cluster changes."""
 HOST = "127.0.0.1"
+
+
+def write_variables(names: Iterable[str], values: Mapping[str, str]) -> None:
+    """Give the named variables their `values`, and remove those that have none."""
+    for name in names:
+        if name in values:
+            os.environ[name] = values[name]
+        else:
+            os.environ.pop(name, None)
 
 
 def has_proxy(variables: Mapping[str, str]) -> bool:

@@ -1,18 +1,12 @@
-"""Declare the plugin's options, and build a test cluster's `ServeOptions` from pytest settings and markers."""
+"""Declare and read the plugin's own options. Those of a cluster are in `cluster_options`, which few runs need."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
-from pathlib import Path
-from typing import Any, get_args
+from typing import Any
 
 import pytest
 
-from kube32_sim.apimachinery.mock_defenses.unmocked import is_file
-from kube32_sim.options import SERVE_OPTIONS, OptionError, ServeOptions, format_invalid_value
-from kube32_sim.options.declaration import check_option_names
-from kube32_sim.options.serve import ClockMode
-from kube32_sim.options.values import CountsOrFile, File, Group
+from kube32_sim.apimachinery.mock_defenses.unmocked import datetime
 
 FIXTURE = "kube32"
 SESSION_FIXTURE = "kube32_session"
@@ -26,92 +20,43 @@ SUITE_PLUGIN = "kube32-suite"  # registered only with --kube32-cluster
 SHARED_CLOCK_PLUGIN = "kube32-shared-clock"  # registered only with kube32_clock = shared
 KIND_PLUGIN = "kube32-kind"  # registered only with --kube32-kind
 WARNINGS = pytest.StashKey[list[str]]()
-RESERVED_OPTIONS = {
-    "kubeconfig": "the fixture writes its own file; read the path from its kubeconfig attribute",
-    "host": "the fixture listens on 127.0.0.1",
-}
-"""Options that tests cannot set, with the reason."""
-DEFAULTS: Mapping[str, Any] = {"clock": "ticking", "on_unsimulated": "fail"}
-SETTINGS = {
-    name: option
-    for name, option in SERVE_OPTIONS.items()
-    if name not in RESERVED_OPTIONS and not isinstance(option.type, Group)
-}
-"""The options that can be set in the pytest configuration as `kube32_<name>`."""
+# These are the words that pytest accepts for its own Boolean settings.
+_SWITCH_VALUES = dict.fromkeys(("y", "yes", "t", "true", "on", "1"), True) | dict.fromkeys(
+    ("n", "no", "f", "false", "off", "0"), False
+)
 
 
-def build_options(settings: Mapping[str, str], markers: Iterable[Mapping[str, Any]], kubeconfig: Path) -> ServeOptions:
-    """Build `ServeOptions` from the defaults, the pytest settings and the markers.
+def read_given_settings(config: pytest.Config) -> dict[str, Any]:
+    """Return the `kube32_*` settings of the configuration file and of `-o`. All but TOML's arrays and tables are text.
 
-    Markers override settings, and earlier markers override later ones.
-
-    Raises:
-        OptionError: An option is unknown, reserved or has an invalid value.
+    `getini` would not do, because in TOML it accepts only the one type that a setting was declared with.
     """
-    options = dict(DEFAULTS) | {name: _parse_setting(name, text) for name, text in settings.items() if text}
-    return ServeOptions(**options | merge_markers(markers), kubeconfig=kubeconfig)
+    entries: Any = config._inicfg if hasattr(config, "_inicfg") else config.inicfg
+    values = {name: getattr(entry, "value", entry) for name, entry in entries.items()}  # pytest 9 wraps each value.
+    values.update(override.partition("=")[::2] for override in config.known_args_namespace.override_ini or ())
+    return {name: _format_scalar(value) for name, value in values.items() if name.startswith(f"{FIXTURE}_")}
 
 
-def read_settings(config: pytest.Config) -> dict[str, str]:
-    """Return the text of each setting."""
-    return resolve_paths(config, {name: str(config.getini(f"{FIXTURE}_{name}")) for name in SETTINGS})
+def _format_scalar(value: object) -> object:
+    if isinstance(value, list | dict):
+        return value
+    return value.isoformat() if isinstance(value, datetime) else str(value)
 
 
-def resolve_paths(config: pytest.Config, options: Mapping[str, Any]) -> dict[str, Any]:
-    """Return settings or a marker's options, with each path that names a file from the configuration file resolved."""
-    directory = config.inipath.parent if config.inipath else config.rootpath
-    resolved = dict(options)
-    for name, value in options.items():
-        takes_path = name in SERVE_OPTIONS and isinstance(SERVE_OPTIONS[name].type, File | CountsOrFile)
-        if takes_path and isinstance(value, str) and not value.isdecimal() and is_file(directory / value):
-            resolved[name] = str(directory / value)
-    return resolved
-
-
-def merge_markers(markers: Iterable[Mapping[str, Any]]) -> dict[str, Any]:
-    """Return the markers' options, of which earlier ones win. Raise OptionError for an unknown or reserved name."""
-    options: dict[str, Any] = {}
-    for marker in reversed(list(markers)):
-        _check_marker_names(marker)
-        options |= marker
-    return options
-
-
-def _check_marker_names(names: Collection[str]) -> None:
-    for name in names:
-        if name in RESERVED_OPTIONS:
-            raise OptionError(f"kube32: {name} cannot be set: {RESERVED_OPTIONS[name]}")
-    try:
-        check_option_names(ServeOptions, names)
-    except OptionError as error:
-        raise OptionError(f"kube32: {error}") from None
-
-
-def _parse_setting(name: str, text: str) -> Any:
-    try:
-        return SETTINGS[name].type.parse(text)
-    except ValueError as error:
-        raise OptionError(format_invalid_value(f"kube32_{name}", text, str(error))) from None
+def has_cluster_settings(config: pytest.Config) -> bool:
+    return bool(read_given_settings(config).keys() - {ISOLATE_SETTING, PRIVATE_HOME_SETTING, IN_CLUSTER_SETTING})
 
 
 def wants_shared_clock(config: pytest.Config) -> bool:
-    """Return whether the settings choose the shared clock. Raise `pytest.UsageError` if they name an unknown one."""
-    text = str(config.getini(f"{FIXTURE}_clock"))
-    if text and text not in (modes := get_args(ClockMode)):
-        raise pytest.UsageError(format_invalid_value(f"{FIXTURE}_clock", text, f"must be one of {', '.join(modes)}"))
-    return text == "shared"
+    return read_given_settings(config).get(f"{FIXTURE}_clock") == "shared"
 
 
 def read_switch(config: pytest.Config, name: str, *, default: bool | None) -> bool | None:
     """Return a setting that is true or false, or `default` if it is auto."""
-    try:
-        setting = config.getini(name)
-    except (TypeError, ValueError, pytest.UsageError) as error:
-        # A string setting would reject TOML's `true`, and pytest reveals other values of a Boolean only in this error.
-        if "'auto'" in str(error):
-            return default
-        raise pytest.UsageError(f"{name} must be true, false or auto") from None
-    return setting if isinstance(setting, bool) else default
+    text = str(read_given_settings(config).get(name, "auto")).strip().lower()
+    if text != "auto" and text not in _SWITCH_VALUES:
+        raise pytest.UsageError(f"{name} must be true, false or auto")
+    return _SWITCH_VALUES.get(text, default)
 
 
 def add_warning(config: pytest.Config, text: str) -> None:
@@ -123,8 +68,8 @@ def add_warning(config: pytest.Config, text: str) -> None:
 def add_options(parser: pytest.Parser) -> None:
     parser.addini(
         ISOLATE_SETTING,
-        "kube32-sim: Whether to isolate the pytest process from the clusters in your own kubeconfig: if the run's test "
-        "files use a simulated cluster (auto, the default), always (true), or never (false).",
+        "kube32-sim: Keep pytest from the clusters in your own kubeconfig. Set false to test a real cluster. "
+        "Unlike true, the default (auto) fails a run whose tests may have been skipped for lack of that cluster.",
         type="bool",
         default="auto",
     )

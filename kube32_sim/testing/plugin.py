@@ -4,7 +4,7 @@
         kube32.apply("manifests/web.yaml")
         kube32.wait_for("deployment/web", "condition=Available")
 
-Apart from the declarations of its options, the simulator is not imported until a test uses one of the fixtures.
+The simulator is not imported until a test uses one of the fixtures.
 """
 
 from __future__ import annotations
@@ -33,11 +33,11 @@ from kube32_sim.testing.options import (
     FIXTURE,
     KIND_PLUGIN,
     SESSION_FIXTURE,
-    SETTINGS,
     SHARED_CLOCK_PLUGIN,
     SUITE_PLUGIN,
     TEMPLATE_FIXTURE,
     add_options,
+    has_cluster_settings,
     wants_shared_clock,
 )
 from kube32_sim.testing.report_hooks import (  # noqa: F401 - pytest looks for hooks in this module.
@@ -51,7 +51,6 @@ from kube32_sim.testing.report_hooks import (  # noqa: F401 - pytest looks for h
     pytest_runtest_protocol,
     pytest_runtest_teardown,
 )
-from kube32_sim.testing.suite import SuiteCluster
 
 if TYPE_CHECKING:
     from kube32_sim.cluster.python_api import Kube32
@@ -80,16 +79,16 @@ def pytest_sessionstart(session: pytest.Session) -> None:
 
 
 @pytest.hookimpl(tryfirst=True)  # Run before any conftest.py, which may import the simulator or create a client.
-def pytest_load_initial_conftests(early_config: pytest.Config, parser: pytest.Parser, args: list[str]) -> None:
+def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
     _ensure_shared_clock(early_config)
-    _, unknown_options = parser.parse_known_and_unknown_args(args)
-    arguments = early_config.known_args_namespace.file_or_dir
-    ensure_isolation(early_config).begin_if_used(arguments, unparsed=args if unknown_options else ())
+    ensure_isolation(early_config)
     if early_config.known_args_namespace.kube32_kind:
         from kube32_sim.testing.kind.plugin import KindStandIn  # This loads the whole simulator.
 
         early_config.pluginmanager.register(KindStandIn(early_config), KIND_PLUGIN)
     if early_config.known_args_namespace.kube32_cluster:
+        from kube32_sim.testing.suite import SuiteCluster
+
         early_config.pluginmanager.register(SuiteCluster(early_config), SUITE_PLUGIN)
 
 
@@ -101,8 +100,6 @@ def _ensure_shared_clock(config: pytest.Config) -> None:
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    for name, option in SETTINGS.items():
-        parser.addini(f"{FIXTURE}_{name}", f"kube32-sim: {option.help}", default="")
     add_options(parser)
 
 
@@ -110,9 +107,13 @@ def pytest_configure(config: pytest.Config) -> None:
     text = "kube32(**options): configure the kube32 fixture's cluster with fields of kube32_sim.ServeOptions"
     config.addinivalue_line("markers", text)
     config.stash.setdefault(CLUSTERS, [])
-    # If a conftest.py loads the plugin, the earlier hook is not called. Its options may also change the arguments.
+    # If a conftest.py loads the plugin, the earlier hook is not called.
     _ensure_shared_clock(config)
-    ensure_isolation(config).begin_if_used(config.getoption("file_or_dir"))
+    ensure_isolation(config)
+    if config.option.help or has_cluster_settings(config):
+        from kube32_sim.testing.cluster_options import declare_settings
+
+        declare_settings(config)
     for flag, plugin in (("--kube32-cluster", SUITE_PLUGIN), ("--kube32-kind", KIND_PLUGIN)):
         if config.getoption(flag) and not config.pluginmanager.has_plugin(plugin):
             raise pytest.UsageError(

@@ -32,6 +32,7 @@ def preload_modules() -> None:
     """
     already_loaded = set(sys.modules)
     import_module("kube32_sim.cluster.python_api")
+    import_module("kube32_sim.testing.cluster_options")
     # A broken or outdated library must not disturb a suite that never uses it. A cluster that does need the library
     # imports it again, and reports the error then.
     with hide_time_mocks(), warnings.catch_warnings(action="ignore"):

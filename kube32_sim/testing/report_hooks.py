@@ -40,7 +40,7 @@ def pytest_explain_failed_conftest(early_config: pytest.Config) -> Generator[Non
     outcome = yield
     if outcome.excinfo and (error := outcome.excinfo[1].__cause__):
         failure = "".join(format_exception(error))
-        if hint := ensure_isolation(early_config).explain_failure(failure, is_at_import=True):
+        if hint := ensure_isolation(early_config).explain_failure(failure):
             error.add_note(hint)
 
 
@@ -53,7 +53,7 @@ def pytest_make_collect_report(collector: pytest.Collector) -> Generator[None, A
 
 def _add_configuration_hint(config: pytest.Config, report: pytest.CollectReport | pytest.TestReport) -> None:
     failure = "\n".join([report.longreprtext, report.capstdout, report.capstderr, report.caplog])
-    if hint := ensure_isolation(config).explain_failure(failure, is_at_import=report.when == "collect"):
+    if hint := ensure_isolation(config).explain_failure(failure):
         report.sections.append(("kube32-sim", hint))
 
 

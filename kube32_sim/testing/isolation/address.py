@@ -1,31 +1,31 @@
 """Give a pytest process one address, which leads to the cluster of whichever test is running.
 
-A client that was created at import, or cached, therefore works in every test. The address is served in the event loop
-that all blocking clusters share. So a cluster takes a connection as if it had arrived at its own port, and the shared
-clock has no further thread to watch.
+A client that was created at import, or cached, therefore works in every test. From the first cluster on, the address is
+served in the event loop that all blocking clusters share. So a cluster takes a connection as if it had arrived at its
+own port, and the shared clock has no further thread to watch.
 """
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable
 from contextlib import suppress
 from errno import ECONNREFUSED
-from os import unlink  # This code runs while a test's mocks are in place.
+from os import getpid, unlink  # This code runs while a test's mocks are in place.
 from socket import socket as Socket  # noqa: N812 - pytest-socket replaces `socket.socket` while tests run.
 from tempfile import gettempdir
 from typing import TYPE_CHECKING
 
-from kube32_sim.options import OptionError
 from kube32_sim.testing.environment import HOST
+from kube32_sim.testing.isolation import OPT_OUT, REASON
+from kube32_sim.testing.isolation.refuser import HAS_REAL_THREADS, Refuser
 
 if TYPE_CHECKING:
     from kube32_sim.cluster.python_api.running import RunningCluster
     from kube32_sim.testing.isolation.address_server import AddressServer
 
 NO_CLUSTER = (
-    "no simulated cluster is running; add the kube32 fixture to the test or fixture that sends this request, and send "
-    "no request at import"
+    f"no simulated cluster is running, and {REASON}; add the kube32 fixture to the test or fixture that sends this "
+    f"request, and send no request at import; or else {OPT_OUT}"
 )
 CLOSED = "no simulated cluster is running, because close() has stopped it"
 NEEDS_CREDENTIALS = (
@@ -44,10 +44,12 @@ class ProcessAddress:
 
     def __init__(self, warn: Callable[[str], None]) -> None:
         self.refusal_count = 0
-        self._unserved_pid: int | None = os.getpid()
+        self._pid = getpid()
+        self._is_closed = False
         self._warn = warn
         self._listener: Socket | None = None
         self._port = 0
+        self._refuser: Refuser | None = None
         self._server: AddressServer | None = None
         self.cluster: RunningCluster | None = None
 
@@ -68,32 +70,42 @@ class ProcessAddress:
         """The default kubeconfig. `build_kubeconfig` gives the reasons for its fields, but is slow to import."""
         return (
             "apiVersion: v1\n"
+            f"clusters:\n- name: kube32-sim\n  cluster:\n    server: {self.url}\n    insecure-skip-tls-verify: true\n"
             "kind: Config\n"
-            f'clusters: [{{name: kube32-sim, cluster: {{server: "{self.url}", insecure-skip-tls-verify: true}}}}]\n'
             "users: [{name: kube32-sim, user: {extensions: []}}]\n"
             "contexts: [{name: kube32-sim, context: {cluster: kube32-sim, user: kube32-sim}}]\n"
             "current-context: kube32-sim\n"
         )
 
     def serve(self) -> None:
-        """Begin to answer, unless that has been done. This starts a thread, so it should wait until after imports."""
-        self._unserved_pid = None
-        if self._server is not None and self._server.pid != os.getpid():
-            self._server, self._port = None, 0  # This is a fork, and its parent answers on the inherited port.
-        if self._server is None:
-            from kube32_sim.testing.isolation.address_server import AddressServer  # Only isolated runs need asyncio.
+        """Begin to answer, or to pass connections on once there is a cluster, unless that has been done."""
+        if self._pid != getpid():
+            if self._server is not None:
+                self._port = 0  # This is a fork, and its parent answers on the inherited port.
+            self._pid, self._refuser, self._server = getpid(), None, None
+        if self._server is not None or self._is_closed:
+            return
+        assert self.port and self._listener  # noqa: PT018
+        if self.cluster is not None:
+            from kube32_sim.testing.isolation.address_server import AddressServer
 
-            assert self.port and self._listener  # noqa: PT018
-            with suppress(OptionError):  # Under gevent or eventlet, the tests that need no cluster must still run.
-                self._server = AddressServer(self._listener, self._choose_cluster)
+            if self._refuser is not None:
+                self._refuser.close()
+            self._server = AddressServer(self._listener, self._choose_cluster)
+        elif HAS_REAL_THREADS:
+            self._refuser = self._refuser or Refuser(self._listener, self._refuse)
+            self._refuser.resumes_after_fork = True
+            self._refuser.start()
 
-    def serve_early(self) -> None:
-        """Begin to answer, even during imports. A fork does not, because it would take its parent's connections."""
-        if self._unserved_pid == os.getpid():
-            self.serve()
+    def leave_to_next_fork(self) -> None:
+        """Let a fork that runs a test, as under pytest-forked, answer in this process's place. `serve` ends that."""
+        if self._refuser is not None:
+            self._refuser.resumes_after_fork = False
 
     def close(self) -> None:
-        self._unserved_pid = None
+        self._is_closed = True
+        if self._refuser is not None:
+            self._refuser.close()
         if self._server is not None:
             self._server.close()
             self._server = None
@@ -105,6 +117,7 @@ class ProcessAddress:
         if cluster is self.cluster:
             return
         self.cluster = cluster
+        self.serve()
         if self._server is not None:
             self._server.end_connections()
         self._remove_discovery_cache()
@@ -121,9 +134,12 @@ class ProcessAddress:
     def _find_cluster(self, cluster: RunningCluster | None) -> RunningCluster | str:
         """Return the running cluster, or else the reason why there is none."""
         if cluster is None:
-            self.refusal_count += 1
-            return NO_CLUSTER
+            return self._refuse()
         return CLOSED if cluster.is_closed else cluster
+
+    def _refuse(self) -> str:
+        self.refusal_count += 1
+        return NO_CLUSTER
 
     def _choose_cluster(self) -> RunningCluster | str:
         """Return the cluster for a new connection, or else the reason to refuse it."""

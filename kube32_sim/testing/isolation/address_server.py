@@ -6,7 +6,6 @@ import asyncio
 import os
 from collections.abc import Callable
 from contextlib import suppress
-from json import dumps
 from socket import SHUT_RDWR, socket
 from typing import TYPE_CHECKING, Any
 
@@ -14,6 +13,7 @@ from kube32_sim.apimachinery.mock_defenses.greenlets import describe_green_patch
 from kube32_sim.apimachinery.util.tasks import yield_to_loop
 from kube32_sim.apiserver.server.acceptor import Acceptor
 from kube32_sim.cluster.event_loop import acquire_loop, release_loop
+from kube32_sim.testing.isolation.refuser import build_refusal
 
 if TYPE_CHECKING:
     from kube32_sim.apiserver.server.connections import Connection
@@ -27,14 +27,7 @@ class _Refusal(asyncio.Protocol):
     has_ended = False
 
     def __init__(self, reason: str) -> None:
-        text = f"kube32-sim: {reason}"
-        status = {"kind": "Status", "apiVersion": "v1", "status": "Failure", "reason": "ServiceUnavailable"}
-        body = dumps(status | {"code": 503, "message": text})
-        # Some clients show only the status line or only the body. Of a failed discovery, kubectl shows only warnings.
-        self._response = (
-            f'HTTP/1.1 503 {text}\r\nWarning: 299 - "{text}"\r\nContent-Type: application/json\r\n'
-            f"Content-Length: {len(body)}\r\nConnection: close\r\n\r\n{body}"
-        ).encode()
+        self._response = build_refusal(reason)
 
     def connection_made(self, transport: Any) -> None:
         self.transport = transport
@@ -66,7 +59,6 @@ class AddressServer:
     """
 
     def __init__(self, listener: socket, choose_cluster: Callable[[], RunningCluster | str]) -> None:
-        self.pid = os.getpid()
         self._choose_cluster = choose_cluster
         self._connections: list[Connection | _Refusal] = []
         self._loop = acquire_loop()

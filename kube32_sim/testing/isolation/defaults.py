@@ -7,16 +7,16 @@ from __future__ import annotations
 
 import atexit
 import os
-import re
 import shutil
 import site
 import sys
 import tempfile
 from argparse import Namespace
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from copy import copy
 from functools import cache
+from os import getpid  # A test may mock it in `os`.
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 from weakref import WeakKeyDictionary
@@ -25,18 +25,23 @@ import pytest
 
 from kube32_sim.apimachinery.mock_defenses.unmocked import IS_WINDOWS, is_link, unmocked_os
 from kube32_sim.apimachinery.util.client_libraries import DEFAULT_LOCATION, PACKAGES, list_config_modules
-from kube32_sim.testing.environment import CLUSTER_SELECTORS, build_proxy_exemption, has_proxy
+from kube32_sim.testing.environment import (
+    CLUSTER_SELECTORS,
+    ISOLATED_VARIABLES,
+    build_proxy_exemption,
+    has_proxy,
+    write_variables,
+)
 from kube32_sim.testing.isolation.address import ProcessAddress
-from kube32_sim.testing.isolation.libraries import ClientSettings, ImportHook
+from kube32_sim.testing.isolation.libraries import ClientSettings, when_library_imported
 from kube32_sim.testing.isolation.user_clusters import split_kubeconfigs
 from kube32_sim.testing.isolation.wrappers import Wrappers, replace_link
 
 if TYPE_CHECKING:
     from kube32_sim.client.kubeconfig import Access
 
-_VARIABLES = re.compile(f"{CLUSTER_SELECTORS.pattern}|KUBECONFIG|KUBECACHEDIR|KUBERC")
 _HOME_VARIABLES = ("HOME", "USERPROFILE") if sys.platform == "win32" else ("HOME",)
-_LINK = "current"  # leads to the target's kubeconfig, for the wrappers
+_LINK = "current"  # leads to the target's kubeconfig, for the wrappers and the workers
 
 
 class Target(NamedTuple):
@@ -44,15 +49,6 @@ class Target(NamedTuple):
 
     kubeconfig: Path
     access: Access | None = None
-
-
-def _write_variables(names: Iterable[str], values: Mapping[str, str]) -> None:
-    """Give the named variables their `values`, and remove those that have none."""
-    for name in names:
-        if name in values:
-            os.environ[name] = values[name]
-        else:
-            os.environ.pop(name, None)
 
 
 def set_kubeconfig_variable(paths: str, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -93,6 +89,7 @@ class Defaults:
         self._home_variables = _HOME_VARIABLES if has_private_home else ()
         self.wrappers: Wrappers | None = None
         self._replaced_paths: set[str] = set()
+        self._seen_names: set[str] = set()  # of the variables that `_read_variables` has returned
         self._variables = self._read_variables()  # as this class last left them
         self._outdated = set(self._variables.items())  # the values that `repair` resets
         self._hosts: WeakKeyDictionary[Any, str] = WeakKeyDictionary()  # of the configurations that were created here
@@ -103,12 +100,18 @@ class Defaults:
     @property
     def target(self) -> Target:
         """Where the defaults lead."""
-        return self._targets[-1] if self._targets else self.process_target or Target(self._directory / "kubeconfig")
+        return self._targets[-1] if self._targets else self.process_target or Target(self.directory / "kubeconfig")
+
+    @property
+    def current_kubeconfig(self) -> Path:
+        """A path that keeps leading to the target's kubeconfig, except on Windows, where a link needs a privilege."""
+        return self.target.kubeconfig if IS_WINDOWS else self.directory / _LINK
 
     def use_kubeconfig(self, kubeconfig: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         """Make clients load the simulator's kubeconfig, and keep kubectl away from the user's cache and preferences."""
         set_kubeconfig_variable(str(kubeconfig), monkeypatch)
-        monkeypatch.setenv("KUBECACHEDIR", str(kubeconfig.with_name("kubectl-cache")))
+        if kubeconfig.parent not in self._directories.values():  # Without a cluster, kubectl has nothing to cache.
+            monkeypatch.setenv("KUBECACHEDIR", str(kubeconfig.with_name("kubectl-cache")))
         monkeypatch.setenv("KUBERC", "off")
         for name in ("KUBERNETES_SERVICE_HOST", "KUBERNETES_SERVICE_PORT"):
             monkeypatch.delenv(name, raising=False)
@@ -124,7 +127,7 @@ class Defaults:
     def enter(self, user_kubeconfigs: Collection[str] = ()) -> None:
         """Replace the defaults for good."""
         self._outdated.update(self._read_variables().items() - self._variables.items())
-        if os.getpid() not in self._directories:
+        if getpid() not in self._directories:
             self._create_directory()
         self._replaced_paths.update(user_kubeconfigs)
         self._apply()
@@ -132,25 +135,35 @@ class Defaults:
 
     def configure_later_imports(self) -> None:
         """Configure each library as it is imported, because a program may create its client in the next line."""
-        sys.meta_path.insert(0, ImportHook("client.configuration", lambda _: self.configure_clients(keep_loaded=True)))
+        when_library_imported(
+            "client.configuration", "Configuration", lambda _: self.configure_clients(keep_loaded=True)
+        )
 
     def wrap_programs(self, servers: Mapping[str, str]) -> None:
         """Keep kubectl and Helm from a user's kubeconfig that a script names. See `Wrappers`."""
         if servers and not IS_WINDOWS:
-            self.wrappers = Wrappers(self._directory / "bin", servers, self._directory / _LINK)
-            self._write_files()
+            self.wrappers = Wrappers(self.directory / "bin", servers, self.directory / _LINK)
 
     def redirect_in_cluster_config(self) -> None:
         from kube32_sim.testing.isolation.in_cluster import imitate_pod  # Most runs do not have that setting.
 
-        imitate_pod(self.prepare_client_settings, self._directory)
+        imitate_pod(self.prepare_client_settings, self.directory)
 
     def end_collection(self) -> None:
         """Remove the selectors that importing the tests has set, and leave later choices of $KUBECONFIG alone."""
         self.repair()
-        _write_variables(filter(CLUSTER_SELECTORS.fullmatch, self._read_variables()), {})
+        write_variables(filter(CLUSTER_SELECTORS.fullmatch, self._read_variables()), {})
         self._outdated = {(name, value) for name, value in self._outdated if name != "KUBECONFIG"}
         self._outdated.add(("KUBECONFIG", str(self.target.kubeconfig)))
+
+    def list_changed_variables(self) -> set[str]:
+        return {*self._seen_names, "PATH"}
+
+    def resume(self) -> None:
+        """Lead the libraries here again, after another run of pytest in this process has configured them."""
+        for (owner, name), value in _build_library_state(os.environ.get("KUBECONFIG", "")).items():
+            setattr(owner, name, value)
+        self.configure_clients()
 
     def set_process_target(self, target: Target | None) -> None:
         previous, self.process_target = self.target, target
@@ -166,11 +179,12 @@ class Defaults:
         `monkeypatch` and `mock.patch.dict(os.environ)` put back such values, or remove $KUBECONFIG, if isolation began,
         or a cluster started or stopped, while they were in effect. Any other value is the suite's own choice.
         """
-        if os.getpid() not in self._directories:
+        if getpid() not in self._directories:
             self.enter()
-        outdated = (self._read_variables().items() - self._variables.items()) & self._outdated
+        values = {(name, os.environ.get(name)) for name in self._seen_names}  # Reading all variables would be slow.
+        outdated = (values - self._variables.items()) & self._outdated
         if outdated or "KUBECONFIG" not in os.environ:
-            _write_variables({*dict(outdated), *self._variables.keys() - os.environ.keys()}, self._variables)
+            write_variables({*dict(outdated), *self._variables.keys() - os.environ.keys()}, self._variables)
 
     @contextmanager
     def lead_to(self, target: Target) -> Iterator[None]:
@@ -191,44 +205,44 @@ class Defaults:
             else:
                 self._apply()  # This covers the libraries that were imported while the cluster ran.
                 self._variables, attributes = self._saved.pop()
-                _write_variables(self._read_variables() | self._variables, self._variables)
+                write_variables(self._read_variables() | self._variables, self._variables)
                 for (owner, name), value in attributes.items():
                     setattr(owner, name, value)
 
     def _read_variables(self) -> dict[str, str]:
         """Return the environment variables that isolation changes."""
-        return {
-            name: os.environ[name] for name in os.environ if _VARIABLES.fullmatch(name) or name in self._home_variables
-        }
+        names = [name for name in os.environ if ISOLATED_VARIABLES.fullmatch(name) or name in self._home_variables]
+        self._seen_names.update(names)
+        return {name: os.environ[name] for name in names}
 
     def _create_directory(self) -> None:
-        self._directory = self._directories[os.getpid()] = Path(tempfile.mkdtemp(prefix="kube32-isolation-"))
+        self.directory = self._directories[getpid()] = Path(tempfile.mkdtemp(prefix="kube32-isolation-"))
         if self._home_variables and site.ENABLE_USER_SITE:
             # Without this, a Python subprocess would miss the packages of `pip install --user`.
             os.environ["PYTHONUSERBASE"] = site.getuserbase()
-        os.environ.update(dict.fromkeys(self._home_variables, str(self._directory / "home")))
+        os.environ.update(dict.fromkeys(self._home_variables, str(self.directory / "home")))
 
     def _remove_directory(self) -> None:
-        if directory := self._directories.get(os.getpid()):
+        if directory := self._directories.get(getpid()):
             shutil.rmtree(directory, ignore_errors=True)
 
     def _write_files(self) -> None:
         """Write the kubeconfig of the process's address and that of the private home, which a test may have changed."""
-        if self.target.kubeconfig.parent == self._directory:
+        if self.target.kubeconfig.parent == self.directory:
             self._replace_file(self.target.kubeconfig, self._address.kubeconfig_text.encode())
-        if self.wrappers:
-            replace_link(self._directory / _LINK, self.target.kubeconfig)
+        if not IS_WINDOWS:
+            replace_link(self.directory / _LINK, self.target.kubeconfig)
         if self._home_variables:
             with suppress(OSError):  # A test may have removed the cluster's file.
                 self._remove_home_links()
-                self._replace_file(self._directory / "home/.kube/config", self.target.kubeconfig.read_bytes())
+                self._replace_file(self.directory / "home/.kube/config", self.target.kubeconfig.read_bytes())
 
     def _remove_home_links(self) -> None:
         """Remove a link that a test has put in place of the private home or its `.kube`, but not the link's target.
 
         Through such a link, we would overwrite the user's real kubeconfig, and later tests could reach its clusters.
         """
-        for path in (self._directory / "home", self._directory / "home/.kube"):
+        for path in (self.directory / "home", self.directory / "home/.kube"):
             if is_link(path):
                 unmocked_os.unlink(path)
 
@@ -236,14 +250,14 @@ class Defaults:
         """Give a file this content atomically, because threads of the code under test may read it at any moment."""
         if not path.is_file() or path.read_bytes() != content:
             path.parent.mkdir(parents=True, exist_ok=True)
-            descriptor, new = tempfile.mkstemp(dir=self._directory)
+            descriptor, new = tempfile.mkstemp(dir=self.directory)
             with open(descriptor, "wb") as file:
                 file.write(content)
             os.replace(new, path)
 
     def _apply(self) -> None:
         self._write_files()
-        _write_variables(filter(CLUSTER_SELECTORS.fullmatch, self._read_variables()), {})
+        write_variables(filter(CLUSTER_SELECTORS.fullmatch, self._read_variables()), {})
         self.use_kubeconfig(self.target.kubeconfig, pytest.MonkeyPatch())
         self._variables = self._read_variables()
         self.configure_clients()
@@ -274,10 +288,15 @@ class Defaults:
             return ClientSettings(self._address.url)
         if not access.ca:
             return ClientSettings(access.server, access.token)
-        ca_file = self._directory / f"ca-{hash(access.ca):x}.crt"
+        ca_file = self.directory / f"ca-{hash(access.ca):x}.crt"
         if not ca_file.exists():
             ca_file.write_bytes(access.ca)
         return ClientSettings(access.server, access.token, str(ca_file))
+
+    def prepare_worker_settings(self) -> ClientSettings:
+        """Return settings for a process that may outlive the target. The address leads on to the next one."""
+        settings = self.prepare_client_settings()
+        return settings if settings.token or settings.ca_file else ClientSettings(self._address.url)
 
     def redirect_options(self) -> None:
         """Replace the user's kubeconfig in pytest's options, which a plugin may pass to a subprocess such as Helm."""

@@ -11,7 +11,7 @@ from collections.abc import Collection
 from typing import NamedTuple
 
 from kube32_sim.testing.isolation.guard import HOME_REMEDY
-from kube32_sim.testing.options import IN_CLUSTER_SETTING, ISOLATE_SETTING, PRIVATE_HOME_SETTING
+from kube32_sim.testing.options import IN_CLUSTER_SETTING, PRIVATE_HOME_SETTING
 
 
 class _Hint(NamedTuple):
@@ -25,11 +25,6 @@ _NO_POD_CONFIG = rf"Service host/port is not set|Service token file does not exi
 _NO_KUBECONFIG = r"Invalid kube-config file|No such file or directory: .*\.kube[/\\]+config"
 # A program that falls back from the pod's configuration to a kubeconfig shows both errors, so the latter comes first.
 _HINTS = (
-    _Hint(
-        _NO_KUBECONFIG,
-        ISOLATE_SETTING,
-        f"for a client that is created at import to reach the simulator, put `{ISOLATE_SETTING} = true` in pytest.ini",
-    ),
     _Hint(_NO_KUBECONFIG, PRIVATE_HOME_SETTING, f"a kubeconfig could not be loaded. {HOME_REMEDY}"),
     _Hint(
         # Where pytest itself runs in a pod, a client from import has loaded that pod's configuration, and is refused.

@@ -9,7 +9,6 @@ import inspect
 import os
 import re
 import socket
-import sys
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from functools import partial, wraps
@@ -22,26 +21,36 @@ from subprocess import Popen
 from threading import current_thread
 from typing import Any
 
-from kube32_sim.apimachinery.mock_defenses.unmocked import IS_WINDOWS
+from kube32_sim.apimachinery.mock_defenses.unmocked import IS_WINDOWS, read_real_file
 from kube32_sim.apimachinery.util.threads import IS_PROBING_OLD_SERVER, THREAD_NAME, WAIT_FUNCTION_ADVICE
 from kube32_sim.testing import patches
 from kube32_sim.testing.environment import build_proxy_exemption
+from kube32_sim.testing.isolation import OPT_OUT, REASON
 from kube32_sim.testing.isolation.backups import KubeconfigBackups
+from kube32_sim.testing.isolation.imports import when_imported
+from kube32_sim.testing.isolation.libraries import when_library_imported
 from kube32_sim.testing.isolation.user_clusters import UserClusters, parse_address
+
+__tracebackhide__ = True
 
 HOME_REMEDY = (
     "If a program opens ~/.kube/config by name, set kube32_private_home = true, which makes that path lead to the "
     "simulator."
 )
 REMEDIES = (
-    f"This whole pytest run is isolated from your own clusters. {HOME_REMEDY} Tests of a real cluster need a run of "
-    "their own: name only their files, or set kube32_isolate = false."
+    f"{REASON}. For a simulated cluster, add the kube32 fixture, and load the default kubeconfig. {HOME_REMEDY} "
+    f"To test a real cluster instead, give its tests a run of their own, and {OPT_OUT}."
 )
 _PROXY_REQUEST = re.compile(rb"(?:CONNECT |[A-Z]+ (?=http://))([!-~]+) HTTP/")
 _SHELLS = ("sh", "bash", "dash", "zsh")
 _QUOTE = re.compile("['\"]")
 _SERVER_OPTION = re.compile(r"""\s(?:-s|--server|--kube-apiserver)[=\s]+['"]?(https?://[^\s'";|&)]+)""")
 _SHELL_SEPARATOR = re.compile(r"[\s;|&<>()]")
+_CONTEXT_OPTION = re.compile(r"""\b(?:kubectl|helm)\b.*\s--(?:kube-)?context[=\s]+['"]?([\w:/@.-]+)""")
+
+# What each patched function calls. A process can run pytest many times, as pytester does, and a fork inherits its
+# parent's guard. The latest guard then takes over the patches, which would otherwise pile up.
+_replacements: dict[tuple[Any, str], Callable[..., Any]] = {}
 
 
 class IsolationError(RuntimeError):
@@ -57,7 +66,7 @@ class Guard:
         has_seen_io: The current test has used the network or started a program.
         has_seen_cluster: A simulated cluster has been started, by a fixture or otherwise.
         refusal_count: How many refusals have been recorded.
-        before_program: Is called before a subprocess is started.
+        missed_context_count: How often a client has looked for a context that the simulator's kubeconfig lacks.
         record_refusal: Is called with the message of each refusal, which must fail the test even if it is caught.
         cluster_ports: The ports that the simulator's thread serves.
         check_own_port: Is called before a connection to one of those ports is opened or used, and may raise OSError.
@@ -70,7 +79,7 @@ class Guard:
         self.has_seen_io = False
         self.has_seen_cluster = False
         self.refusal_count = 0
-        self.before_program: Callable[[], None] = lambda: None
+        self.missed_context_count = 0
         self.cluster_ports: set[int] = set()
         self.check_own_port: Callable[[int], None] = lambda _: None
         self.backups = KubeconfigBackups(clusters)
@@ -81,12 +90,9 @@ class Guard:
         self.record_refusal: Callable[[str], None] = self._add_refusal
         self._exported: dict[str, str] = {}  # `os.environ` does not show a direct call of `os.putenv`.
         self._connected_ports: set[int] = set()  # This process has been allowed to connect to these ports.
-        self._patched: set[tuple[Any, str]] = set()
 
     def install(self) -> None:
-        """Patch the ways to connect that are not patched yet."""
-        import ssl  # A pytest run without a cluster need not load this.
-
+        """Patch the ways to connect, also those of modules that are imported later."""
         self.patch(os, ["putenv"], self._put_variable)  # `os.environ` makes each change through this function.
         self.patch(Socket, ["bind"], self._bind)
         self.patch(Popen, ["__init__"], self._start_program)
@@ -94,14 +100,22 @@ class Guard:
         self._guard(socket, ["getaddrinfo"], self._check_lookup)
         self._guard(Socket, ["connect", "connect_ex"], self._check_connect)
         self._guard(Socket, ["send", "sendall", "sendmsg"], self._check_send)
-        self._guard(ssl.SSLSocket, ["send", "write"], self._check_send)
+        when_imported(["ssl"], "SSLSocket", lambda cls: self._guard(cls, ["send", "write"], self._check_send))
         # These event loops connect and send without calling the methods of a socket.
-        if uvloop := sys.modules.get("uvloop"):
-            self._guard(uvloop.Loop, ["getaddrinfo"], lambda _, *args, **named: self._check_lookup(*args, **named))
-            self._guard(uvloop.Loop, ["create_connection"], lambda *args, **named: self._check(*args[2:4], **named))
-        if windows := sys.modules.get("asyncio.windows_events"):
-            self._guard(windows.IocpProactor, ["connect"], lambda _, *args: self._check_connect(*args))
-            self._guard(windows.IocpProactor, ["send"], lambda _, *args: self._check_send(*args))
+        when_imported(["uvloop"], "Loop", self._guard_uvloop)
+        when_imported(["asyncio.windows_events"], "IocpProactor", self._guard_proactor)
+        when_library_imported("config.kube_config", "KubeConfigLoader", self._watch_contexts)
+
+    def _guard_uvloop(self, loop: type) -> None:
+        self._guard(loop, ["getaddrinfo"], lambda _, *args, **named: self._check_lookup(*args, **named))
+        self._guard(loop, ["create_connection"], lambda *args, **named: self._check(*args[2:4], **named))
+
+    def _guard_proactor(self, proactor: type) -> None:
+        self._guard(proactor, ["connect"], lambda _, *args: self._check_connect(*args))
+        self._guard(proactor, ["send"], lambda _, *args: self._check_send(*args))
+
+    def _watch_contexts(self, loader: type) -> None:
+        self.patch(loader, ["set_active_context"], self._select_context)
 
     def pop_refusals(self) -> str:
         """Return the messages of the attempts since the last call, or ""."""
@@ -110,10 +124,11 @@ class Guard:
 
     def patch(self, owner: Any, names: list[str], replacement: Callable[..., Any]) -> None:
         """Replace functions, once each. The replacement gets the original function as its first argument."""
-        for name in names:
-            if hasattr(owner, name) and (owner, name) not in self._patched:
-                self._patched.add((owner, name))
-                patches.decorate(owner, name, partial(_wrap, replacement=replacement))
+        for name in filter(partial(hasattr, owner), names):
+            is_patched = (owner, name) in _replacements
+            _replacements[owner, name] = replacement
+            if not is_patched:
+                patches.decorate(owner, name, partial(_wrap, key=(owner, name)))
                 if owner is os:
                     getattr(os, name).__module__ = "os"  # Otherwise, pickle would look it up in `posix`.
 
@@ -121,7 +136,6 @@ class Guard:
         self.patch(owner, names, partial(self._call_after_check, check))
 
     def _call_after_check(self, check: Callable[..., None], original: Any, /, *args: Any, **named: Any) -> Any:
-        __tracebackhide__ = True
         self.has_seen_io = True
         check(*args, **named)
         return original(*args, **named)
@@ -145,7 +159,6 @@ class Guard:
                 self.cluster_ports.add(listener.getsockname()[1])
 
     def _start_program(self, start: Callable[..., None], process: Any, args: Any, *more: Any, **named: Any) -> None:
-        __tracebackhide__ = True
         if more:
             named |= zip(list(inspect.signature(Popen).parameters)[1:], more, strict=False)
         args = list(args) if isinstance(args, Iterator) else args
@@ -155,7 +168,6 @@ class Guard:
 
     def _run_command(self, system: Callable[[Any], int], command: Any) -> int:
         """Stand in for `os.system`, which cannot give its command other variables."""
-        __tracebackhide__ = True
         variables = self._check_program(command, None, "")
         if variables is None:
             return system(command)
@@ -166,9 +178,7 @@ class Guard:
 
     def _check_program(self, args: Any, given: Mapping[Any, Any] | None, directory: str) -> dict[str, str] | None:
         """Refuse a program that is told to use a user's cluster. Return its variables if they must change."""
-        __tracebackhide__ = True
         self.has_seen_io = True
-        self.before_program()
         if given is None:
             given = environ | self._exported if "KUBECONFIG" in environ else environ
         variables = {os.fsdecode(name): os.fsdecode(value) for name, value in given.items()}
@@ -196,7 +206,23 @@ class Guard:
             self._clusters.refresh()
             if cluster := self._clusters.find_by_address(*address):
                 self._refuse(f"a subprocess was given the address of {cluster}")
+        if kubeconfigs == [own]:
+            self._note_missed_context(_join_command(args), own)
         return variables if needs_own else None
+
+    def _note_missed_context(self, command: str, kubeconfig: str) -> None:
+        """Count a kubectl or Helm that will fail before it connects, because it wants a real cluster's context."""
+        if (context := _CONTEXT_OPTION.search(command)) and "--kubeconfig" not in command:
+            with suppress(OSError):
+                self.missed_context_count += context[1].encode() not in read_real_file(kubeconfig)
+
+    def _select_context(self, select: Callable[..., None], /, *args: Any, **named: Any) -> None:
+        """Count the same failure in a client library, whose error names the file."""
+        try:
+            select(*args, **named)
+        except Exception as error:
+            self.missed_context_count += str(self._get_kubeconfig()) in str(error)
+            raise
 
     def _check_lookup(
         self, host: Any = None, port: Any = None, family: int = 0, type: int = 0, proto: int = 0, flags: int = 0
@@ -271,19 +297,21 @@ class Guard:
         self._refusals.append(message)
 
 
-def _wrap(original: Callable[..., Any], replacement: Callable[..., Any]) -> Callable[..., Any]:
+def _wrap(original: Callable[..., Any], key: tuple[Any, str]) -> Callable[..., Any]:
     @wraps(original)
     def patched(*args: Any, **named: Any) -> Any:
-        __tracebackhide__ = True
-        return replacement(original, *args, **named)
+        return _replacements[key](original, *args, **named)
 
     return patched
 
 
+def _join_command(args: Any) -> str:
+    return " ".join(map(os.fsdecode, [args] if isinstance(args, str | bytes | os.PathLike) else args))
+
+
 def _list_servers(args: Any) -> list[tuple[str, int]]:
     """Return the addresses that `Popen`'s arguments select, as with `kubectl --server URL`."""
-    command = " ".join(map(os.fsdecode, [args] if isinstance(args, str | bytes | os.PathLike) else args))
-    command = re.sub(r"\bset-cluster\b[^;|&\n]*", "", command)  # This only writes the address to a file.
+    command = re.sub(r"\bset-cluster\b[^;|&\n]*", "", _join_command(args))  # This only writes the address to a file.
     return [address for url in _SERVER_OPTION.findall(command) if (address := parse_address(url))]
 
 

@@ -44,6 +44,7 @@ class LeftoverThreads:
 
     def start_thread(self, start: Callable[[Thread], None], thread: Thread) -> None:
         """Stand in for `Thread.start`."""
+        __tracebackhide__ = True
         if not _belongs_to_pool(thread):
             self._owners.setdefault(thread, self._owners.get(current_thread(), self.owner))
         start(thread)

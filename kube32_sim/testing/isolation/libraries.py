@@ -1,14 +1,12 @@
-"""Configure the official client and its relatives, without importing them. Scripts use this module too."""
+"""Configure the official client and its relatives, without importing them. Scripts and workers use this module too."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from functools import partial
-from importlib.machinery import ModuleSpec, PathFinder
-from types import ModuleType
 from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery.util.client_libraries import PACKAGES
+from kube32_sim.testing.isolation.imports import when_imported
 
 
 class ClientSettings(NamedTuple):
@@ -27,19 +25,6 @@ class ClientSettings(NamedTuple):
             configuration.api_key = dict.fromkeys(("authorization", "BearerToken"), f"Bearer {self.token}")
 
 
-class ImportHook:
-    """An entry for `sys.meta_path`, which calls a function as soon as any of the packages has run a certain module."""
-
-    def __init__(self, submodule: str, on_import: Callable[[ModuleType], None]) -> None:
-        self.module_names = {f"{package}.{submodule}" for package in PACKAGES}
-        self._on_import = on_import
-
-    def find_spec(self, name: str, path: Any = None, target: ModuleType | None = None) -> ModuleSpec | None:
-        spec = PathFinder.find_spec(name, path, target) if name in self.module_names else None
-        if spec is not None and spec.loader is not None:
-            spec.loader.exec_module = partial(self._execute, spec.loader.exec_module)  # type: ignore[method-assign]
-        return spec
-
-    def _execute(self, exec_module: Callable[[ModuleType], None], module: ModuleType) -> None:
-        exec_module(module)
-        self._on_import(module)
+def when_library_imported(submodule: str, attribute: str, callback: Callable[[Any], None]) -> None:
+    """Call a function with an attribute of a module in each of the packages, now or after its import."""
+    when_imported([f"{package}.{submodule}" for package in PACKAGES], attribute, callback)

@@ -1,27 +1,29 @@
-"""Begin isolation when a pytest run needs it, and fail the tests that break it."""
+"""Isolate a pytest run unless it has opted out, and fail the tests that break it."""
 
 from __future__ import annotations
 
 import os
 import re
-from collections.abc import Generator, Iterator, Sequence
+from collections.abc import Generator, Iterator
 from contextlib import contextmanager
 from functools import partial
+from os import getpid  # A test may mock it in `os`.
 from pathlib import Path
 from threading import Thread
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from kube32_sim.testing.environment import HOST
+from kube32_sim.testing.environment import HOST, write_variables
 from kube32_sim.testing.isolation.address import ProcessAddress
 from kube32_sim.testing.isolation.asking import AskingTests, has_cluster_fixture
 from kube32_sim.testing.isolation.defaults import Defaults, Target, set_kubeconfig_variable
-from kube32_sim.testing.isolation.evidence import find_evidence
 from kube32_sim.testing.isolation.guard import REMEDIES, Guard
 from kube32_sim.testing.isolation.leftover_threads import LeftoverThreads, Owner
 from kube32_sim.testing.isolation.libraries import ClientSettings
+from kube32_sim.testing.isolation.turned_away import TurnedAwayCheck
 from kube32_sim.testing.isolation.user_clusters import UserClusters, split_kubeconfigs
+from kube32_sim.testing.isolation.workers import WorkerReports, WorkerSettings, watch_workers
 from kube32_sim.testing.isolation.wrappers import REFUSAL
 from kube32_sim.testing.options import (
     FIXTURE,
@@ -38,16 +40,18 @@ if TYPE_CHECKING:
     from kube32_sim.cluster.python_api.running import RunningCluster
 
 _ISOLATION = pytest.StashKey["Isolation"]()
-_IS_ISOLATED = "kube32_is_isolated"  # An xdist worker sets this in its reports and in its final output.
-_NO_CLUSTER_HINT = f"If this test needs a simulated cluster, add the {FIXTURE} fixture."
 _UNSET_HINT = (
     "Isolation sets KUBECONFIG. If this test expects that variable to be unset, begin the test with "
     'monkeypatch.delenv("KUBECONFIG", raising=False).'
 )
+# Any project's traceback may show our own variable and its value, as part of `os.environ`.
+_CLIENT_TEXT = re.compile("(?i)(?<!/)kube.?config(?!': )")
+
+_running: list[Isolation] = []  # A test may run pytest again in its own process, as pytester does.
 
 
 def ensure_isolation(config: pytest.Config) -> Isolation:
-    """Return the session's `Isolation`. The first call creates it, and begins isolation if the setting is true."""
+    """Return the session's `Isolation`. The first call creates it, and begins isolation unless the setting is false."""
     if _ISOLATION not in config.stash:
         config.stash[_ISOLATION] = Isolation(config)
     return config.stash[_ISOLATION]
@@ -83,37 +87,26 @@ class Isolation:
         self.guard.has_inherited_proxy = self._defaults.has_inherited_proxy
         self._runs_whole_suite = runs_whole_suite
         self._asking = AskingTests(self._lead_wrappers)
-        self._refusals_before_test = 0  # of the address
+        self._refusals_before_test = 0  # of `_count_lost_clients`
         self._reported_wrapper_refusals = 0
-        self._has_begun = False
-        self._checked_arguments: Sequence[str] | None = None
-        self._items: list[pytest.Item] = []  # including those that are deselected later
+        self._worker_reports = WorkerReports()
         if self._is_enabled:
             config.pluginmanager.register(self, "kube32-isolation")
             config.pluginmanager.register(self._asking, "kube32-asking-tests")
-        if setting:
             self._begin()
-
-    def begin_if_used(self, arguments: Sequence[str], *, unparsed: Sequence[str] = ()) -> None:
-        """Begin isolation if the files that pytest's arguments name use the simulator. See `find_evidence`."""
-        if self._is_enabled and not self._has_begun and arguments != self._checked_arguments:
-            self._checked_arguments = None if unparsed else arguments
-            if evidence := find_evidence(self._config, arguments, unparsed=unparsed):
-                from kube32_sim.testing.isolation.wrong_guess import GuessCheck
-
-                self._begin()
-                # Only an address that answers can notice a kubectl that a module runs at import.
-                self.guard.before_program = self.address.serve_early
-                check = GuessCheck(
-                    self._config,
-                    evidence,
-                    count_refusals=self._count_refusals,
-                    has_started_cluster=lambda: self.guard.has_seen_cluster,
-                )
-                self._config.pluginmanager.register(check, "kube32-guess-check")
+        if setting is None:
+            check = TurnedAwayCheck(
+                config, count_refusals=self._count_refusals, has_started_cluster=lambda: self.guard.has_seen_cluster
+            )
+            config.pluginmanager.register(check, "kube32-turned-away")
 
     def _count_refusals(self) -> int:
-        return self.address.refusal_count + self.guard.refusal_count + self._count_wrapper_refusals()
+        self._read_worker_reports()
+        return self._count_lost_clients() + self.guard.refusal_count + self._count_wrapper_refusals()
+
+    def _count_lost_clients(self) -> int:
+        """Count the clients that have found no cluster or no context in the simulator's kubeconfig."""
+        return self.address.refusal_count + self.guard.missed_context_count
 
     def _count_wrapper_refusals(self) -> int:
         return self._defaults.wrappers.count_refusals() if self._defaults.wrappers else 0
@@ -123,22 +116,56 @@ class Isolation:
             self._defaults.wrappers.choose_kubeconfig(has_asked or self._runs_whole_suite)
 
     def _begin(self) -> None:
-        if self._is_enabled and not self._has_begun:
-            self._has_begun = True
-            self.clusters.refresh()
-            self.clusters.export_sources()
-            self._defaults.enter(self.clusters.named_kubeconfigs)
-            self._defaults.configure_later_imports()
-            self._defaults.wrap_programs(self.clusters.list_servers_by_file())
-            self._lead_wrappers(self._asking.has_asked)
-            if self._defaults.wrappers:
-                self.guard.patch(pytest.FixtureRequest, ["_get_active_fixturedef"], self._asking.find_fixture)
-            if self._is_in_cluster:
-                self._defaults.redirect_in_cluster_config()
-            self.guard.install()
-            self.guard.patch(Thread, ["start"], self._threads.start_thread)
-            ensure_patch_repair(self._config)
-            self._allow_port(self.address.port)
+        self._config.add_cleanup(partial(self._end_run, dict(os.environ)))
+        _running.append(self)
+        self.clusters.refresh()
+        self.clusters.export_sources()
+        servers = self.clusters.list_servers_by_file()
+        self._serve_address()
+        self._defaults.enter(self.clusters.named_kubeconfigs)
+        self._defaults.wrap_programs(servers)
+        self._lead_wrappers(self._asking.has_asked)
+        self._install_patches()
+        ensure_patch_repair(self._config)
+
+    def _install_patches(self) -> None:
+        """Patch the process, or take over the patches from another run in it."""
+        self._patching_pid = getpid()
+        self._defaults.configure_later_imports()
+        if self._defaults.wrappers:
+            self.guard.patch(pytest.FixtureRequest, ["_get_active_fixturedef"], self._asking.find_fixture)
+        if self._is_in_cluster:
+            self._defaults.redirect_in_cluster_config()
+        self.guard.install()
+        self.guard.patch(Thread, ["start"], self._threads.start_thread)
+        watch_workers(self.guard, self._build_worker_settings)
+
+    def _end_run(self, earlier_variables: dict[str, str]) -> None:
+        """Hand the process back to the run whose test has started this one. Any other isolation never ends."""
+        _running.remove(self)
+        if _running:
+            # The variables come first, or the other guard would take this run's address for a cluster of the user's.
+            write_variables(self._defaults.list_changed_variables(), earlier_variables)
+            _running[-1]._install_patches()
+            _running[-1]._defaults.resume()
+
+    def _build_worker_settings(self) -> WorkerSettings:
+        return WorkerSettings(
+            clusters=self.clusters,
+            directory=self._defaults.directory,
+            target=self._defaults.target.kubeconfig,
+            kubeconfig=self._defaults.current_kubeconfig,
+            client=self._defaults.prepare_worker_settings(),
+            is_in_cluster=self._is_in_cluster,
+            has_inherited_proxy=self._defaults.has_inherited_proxy,
+        )
+
+    def _read_worker_reports(self) -> None:
+        for kind, text in self._worker_reports.read_new(self._defaults.directory):
+            if kind == "refusal":
+                self.guard.record_refusal(text)
+            else:
+                add_warning(self._config, text)
 
     def _allow_port(self, port: int) -> None:
         self.clusters.note_bound_port(HOST, port)
@@ -147,6 +174,7 @@ class Isolation:
     def _serve_address(self) -> None:
         self.address.serve()
         self._allow_port(self.address.port)  # A fork may have reserved another one.
+        self.clusters.own_pids.add(getpid())
 
     def _check_own_port(self, port: int) -> None:
         if port == self.address.port:
@@ -155,19 +183,18 @@ class Isolation:
 
     def get_script_settings(self) -> tuple[UserClusters, Path] | None:
         """Return the user's clusters and the simulator's kubeconfig for a script's guard, or None if it needs none."""
-        return (self.clusters, self._defaults.target.kubeconfig) if self._has_begun else None
+        return (self.clusters, self._defaults.target.kubeconfig) if self._is_enabled else None
 
     def prepare_in_cluster_settings(self) -> ClientSettings | None:
         """Return what `load_incluster_config` is to load in a script, or None if it is to stay as it is."""
         return self._defaults.prepare_client_settings() if self._is_in_cluster else None
 
-    def explain_failure(self, failure: str, *, is_at_import: bool) -> str | None:
+    def explain_failure(self, failure: str) -> str | None:
         """Return a hint if a failure's text or output shows that a program has not found its configuration."""
         from kube32_sim.testing.isolation.failure_hints import find_hint  # Only a failure needs this module.
 
         could_help = {
-            ISOLATE_SETTING: is_at_import and self._is_enabled and not self._has_begun,
-            PRIVATE_HOME_SETTING: self._has_begun and not self._has_private_home,
+            PRIVATE_HOME_SETTING: self._is_enabled and not self._has_private_home,
             IN_CLUSTER_SETTING: not self._is_in_cluster,
         }
         return find_hint(failure, [setting for setting, is_useful in could_help.items() if is_useful])
@@ -185,7 +212,7 @@ class Isolation:
 
     def retarget_process(self, target: Target | None, cluster: RunningCluster | None = None) -> None:
         """Set where the defaults and the process's address lead while no fixture has a cluster."""
-        if self._has_begun:
+        if self._is_enabled:
             self._process_cluster = cluster
             self._redirect_address()
             self._defaults.set_process_target(target)
@@ -193,12 +220,9 @@ class Isolation:
                 self.guard.backups.discard(str(target.kubeconfig))
 
     def allow(self, cluster: RunningCluster) -> None:
-        """Allow connections to a cluster that the plugin has just started, and begin isolation if necessary."""
+        """Allow connections to a cluster that the plugin has just started."""
         self._allow_port(cluster.engine.port)
         self._asking.note_request()
-        self._begin()
-        if self._has_begun:
-            self.guard.install()  # Starting the first cluster has imported uvloop, which must be guarded too.
 
     @contextmanager
     def use_cluster(self, fixture: str, cluster: RunningCluster, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
@@ -208,7 +232,6 @@ class Isolation:
             self._defaults.use_kubeconfig(path, monkeypatch)
             yield
             return
-        self._serve_address()  # This fixture may have begun isolation.
         target = Target(path, cluster.engine.access)
         if fixture == FIXTURE and not cluster.engine.options.requires_authentication:
             # A client that this test caches must find the cluster of the next test too.
@@ -235,29 +258,17 @@ class Isolation:
 
     @pytest.hookimpl(hookwrapper=True, tryfirst=True)
     def pytest_cmdline_main(self) -> Generator[None, Any]:
-        """Adjust the options, which had not been parsed if isolation began earlier."""
+        """Adjust the options, which had not been parsed when isolation began."""
         options = vars(self._config.option)
         # A report such as that of `--junitxml=~/report.xml` would be removed with the private home.
         options.update({name: self.expand_home(value) for name, value in options.items() if type(value) is str})
-        if self._has_begun:
-            self._defaults.redirect_options()
+        self._defaults.redirect_options()
         yield
-
-    def pytest_collectstart(self) -> None:
-        """Note what the previous module has selected, because nothing watches the variables before isolation begins."""
-        self.clusters.note_variables(os.environ)
-
-    def pytest_itemcollected(self, item: pytest.Item) -> None:
-        self._items.append(item)
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_collection_modifyitems(self) -> None:
-        """Begin isolation if a test needs it, and undo what the imported modules have done to select a cluster."""
-        items = (item for item in self._items if has_cluster_fixture(item) or item.get_closest_marker(FIXTURE))
-        if not self._has_begun and next(items, None) is None:
-            return
+        """Undo what the imported modules have done to select a cluster."""
         chosen = self._defaults.read_changed_kubeconfig()
-        self._begin()
         self._defaults.end_collection()
         if chosen is None:
             return
@@ -271,34 +282,27 @@ class Isolation:
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_collection_finish(self) -> None:
-        self.pytest_collection_modifyitems()  # Other plugins may have added markers or fixtures since.
-        getattr(self._config, "workeroutput", {})[_IS_ISOLATED] = self._has_begun
+        self.pytest_collection_modifyitems()  # The hooks of other plugins may have selected one since.
 
-    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
-        """Isolate xdist's main process, which collects nothing but runs the exit handlers of a conftest.py."""
-        if getattr(report, _IS_ISOLATED, False):
-            self._begin()
-
-    @pytest.hookimpl(optionalhook=True)
-    def pytest_testnodedown(self, node: Any) -> None:
-        """Isolate xdist's main process even if all tests were deselected, so that no report has arrived."""
-        if getattr(node, "workeroutput", {}).get(_IS_ISOLATED):
-            self._begin()
+    @pytest.hookimpl(hookwrapper=True, tryfirst=True)
+    def pytest_runtest_protocol(self) -> Generator[None, Any]:
+        self.address.leave_to_next_fork()
+        yield
+        self.address.serve()
 
     @pytest.hookimpl(hookwrapper=True, tryfirst=True)
     def pytest_runtest_setup(self, item: pytest.Item) -> Generator[None, Any]:
         self._threads.end_test()
         self._threads.owner = Owner(item.nodeid)
-        if self._has_begun:
-            self._serve_address()
-            self._refusals_before_test = self.address.refusal_count
-            self._reported_wrapper_refusals = self._count_wrapper_refusals()
-            self.guard.has_seen_io = False
-            self.guard.backups.undo_mistakes()
-            self._defaults.repair()
-            # The suite may have imported more libraries since the last test.
-            self.guard.install()
-            self._defaults.configure_clients(keep_loaded=True)
+        if self._patching_pid != getpid():  # pytest-forked runs a test in what we have taken for a worker.
+            self._install_patches()
+        self._serve_address()
+        self._refusals_before_test = self._count_lost_clients()
+        self._reported_wrapper_refusals = self._count_wrapper_refusals()
+        self.guard.has_seen_io = False
+        self.guard.backups.undo_mistakes()
+        self._defaults.repair()
+        self._defaults.configure_clients(keep_loaded=True)  # The previous test may have removed a configuration.
         yield
 
     @pytest.hookimpl(hookwrapper=True)
@@ -311,12 +315,12 @@ class Isolation:
         self._threads.owner = owner
 
     def pytest_fixture_post_finalizer(self) -> None:
-        if self._has_begun:
-            self._defaults.repair()
+        self._defaults.repair()
 
     @pytest.hookimpl(hookwrapper=True, tryfirst=True)
     def pytest_runtest_makereport(self, item: pytest.Item, call: pytest.CallInfo[None]) -> Generator[None, Any]:
         """Fail a test that tried to reach a user's cluster, even if it caught the error, skipped or was to fail."""
+        self._read_worker_reports()
         message = self.guard.pop_refusals()
         if message and call.excinfo is None:
             call.excinfo = pytest.CallInfo.from_call(partial(pytest.fail, message, pytrace=False), call.when).excinfo
@@ -325,19 +329,17 @@ class Isolation:
             report.longrepr = f"{message}\n\n{report.longreprtext}" if report.failed else message
             report.outcome = "failed"
             vars(report).pop("wasxfail", None)
-        if self._has_begun:
-            setattr(report, _IS_ISOLATED, True)
-            if (count := self._count_wrapper_refusals()) > self._reported_wrapper_refusals:
-                self._reported_wrapper_refusals = count
-                if report.failed:
-                    report.sections.append(("kube32-sim: isolation", REFUSAL))
-                else:
-                    add_warning(self._config, REFUSAL)
-            elif not message and hasattr(report.longrepr, "addsection"):
-                if self._may_lack_cluster(item, report):
-                    report.longrepr.addsection("kube32-sim: isolation", f"{_NO_CLUSTER_HINT} {REMEDIES} {_UNSET_HINT}")
-                elif self._is_assertion_about_kubeconfig(call):
-                    report.longrepr.addsection("kube32-sim: isolation", _UNSET_HINT)
+        if (count := self._count_wrapper_refusals()) > self._reported_wrapper_refusals:
+            self._reported_wrapper_refusals = count
+            if report.failed:
+                report.sections.append(("kube32-sim: isolation", REFUSAL))
+            else:
+                add_warning(self._config, REFUSAL)
+        elif not message and hasattr(report.longrepr, "addsection"):
+            if self._may_lack_cluster(item, report):
+                report.longrepr.addsection("kube32-sim: isolation", f"{REMEDIES} {_UNSET_HINT}")
+            elif self._is_assertion_about_kubeconfig(call):
+                report.longrepr.addsection("kube32-sim: isolation", _UNSET_HINT)
 
     def _is_assertion_about_kubeconfig(self, call: pytest.CallInfo[None]) -> bool:
         """Return whether a failed assertion shows the variable KUBECONFIG, or the value that isolation has given it."""
@@ -347,9 +349,11 @@ class Isolation:
 
     def _may_lack_cluster(self, item: pytest.Item, report: pytest.TestReport) -> bool:
         """Return whether isolation could explain a failure."""
-        if self.address.refusal_count > self._refusals_before_test:
+        if self._count_lost_clients() > self._refusals_before_test:
             return True
         # A client that misses its context fails before it connects.
         text = report.longreprtext + report.capstdout + report.capstderr
         has_cluster = has_cluster_fixture(item) or self._defaults.process_target is not None
-        return not has_cluster and (self.guard.has_seen_io or bool(re.search("(?i)kube.?config", text)))
+        # Any connection or program could be a client, but not in a project that shows no sign of using Kubernetes.
+        may_have_client = self.guard.has_seen_io and self.guard.has_seen_cluster
+        return not has_cluster and (may_have_client or _CLIENT_TEXT.search(text) is not None)

@@ -12,7 +12,7 @@ from __future__ import annotations
 import json
 import os
 import re
-import socket
+from _socket import getaddrinfo  # Tests mock the one of `socket`, and count its calls.
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from functools import cache
@@ -22,12 +22,16 @@ from os.path import expanduser, join, normpath
 from stat import S_ISREG
 from urllib.parse import urlsplit
 
-from kube32_sim.apimachinery.util.hosts import format_url_host
+from kube32_sim.apimachinery.util.hosts import format_url_host, is_loopback
 
 _SOURCES_VARIABLE = "KUBE32_USER_CLUSTERS"
 _DEFAULT_PORTS = {"http": 80, "socks5": 1080, "socks5h": 1080}
 # k3d writes 0.0.0.0 into kubeconfigs, and a connection to that address arrives at the loopback interface.
 _LOOPBACK_ALIASES = ("0.0.0.0", "::", "::1")
+_KUBECTL_START = b"apiVersion: v1\nclusters:\n"
+_KUBECTL_URL = re.compile(rb"^    (?:server|proxy-url): (\w+://[!-~]+)$", re.MULTILINE)
+_URL_KEY = re.compile(rb"(?:server|proxy-url)\W*?:")
+_MAX_QUICK_BYTES = 1 << 20
 
 
 def split_kubeconfigs(text: str) -> list[str]:
@@ -45,7 +49,7 @@ class UserClusters:
         inherited_kubeconfigs: The files that $KUBECONFIG named when the user started pytest.
         initial_kubeconfigs: Those, and `~/.kube/config`.
         named_kubeconfigs: Those, and the files that the variable has named since.
-        own_pids: The test process and its scripts of `kube32.start`, each of which gets a copy of this object.
+        own_pids: The test process and its scripts of `kube32.start`. Scripts and workers get a copy of this object.
     """
 
     def __init__(self) -> None:
@@ -77,8 +81,8 @@ class UserClusters:
         self.named_kubeconfigs.update(paths)
         return paths
 
-    def note_bound_port(self, host: str, port: int) -> None:
-        self._bound_hosts[port] = self._bound_hosts.get(port, frozenset()) | _resolve(host)
+    def note_bound_port(self, address: str, port: int) -> None:
+        self._bound_hosts[port] = self._bound_hosts.get(port, frozenset()) | {_normalize(address)}
 
     def read_files(self, paths: Iterable[str]) -> None:
         """Remember the addresses in kubeconfigs. They stay the user's even if the files change or are removed."""
@@ -125,7 +129,10 @@ class UserClusters:
         servers = {}
         for path in self._list_kubeconfigs():
             for url in _read_urls(path):
-                if path not in servers and (address := parse_address(url)) and self.find_by_address(*address):
+                if path in servers or (address := parse_address(url)) is None:
+                    continue
+                # Only a local address can be a server of this process, and finding that out takes time.
+                if not is_loopback(address[0]) or self.find_by_address(*address):
                     servers[path] = re.sub("^.*://|[^/]*@|/.*", "", url)  # Leave only the host and the port.
         return servers
 
@@ -167,9 +174,13 @@ def parse_address(url: str) -> tuple[str, int] | None:
 def _resolve(host: str) -> frozenset[str]:
     """Return the IP addresses that a connection to the host may reach."""
     with suppress(OSError, ValueError):
-        addresses = (str(info[4][0]).removeprefix("::ffff:") for info in socket.getaddrinfo(host, None))
-        return frozenset("127.0.0.1" if address in _LOOPBACK_ALIASES else address for address in addresses)
+        return frozenset(_normalize(str(info[4][0])) for info in getaddrinfo(host, None))
     return frozenset()
+
+
+def _normalize(address: str) -> str:
+    address = address.removeprefix("::ffff:")
+    return "127.0.0.1" if address in _LOOPBACK_ALIASES else address
 
 
 def _identify_file(path: str) -> tuple[int, ...] | None:
@@ -192,8 +203,21 @@ def _read_urls(path: str) -> list[str]:
 
 @cache
 def _scan_urls(path: str, version: object) -> list[str]:
-    """Parse a kubeconfig. `version` only serves as a key of the cache."""
-    # A pytest run without a kubeconfig need not load these.
+    """Read a kubeconfig. `version` only serves as a key of the cache."""
+    with FileIO(path) as file:
+        content = file.read(_MAX_QUICK_BYTES) or b""
+    # Every pytest run reads the user's files, and loading a YAML parser would take longer than all else that we add to
+    # it. So do without one for a file that is no kubeconfig, even in UTF-16, or has each URL as kubectl writes it.
+    if len(content) < _MAX_QUICK_BYTES:
+        if b"clusters" not in content.replace(b"\0", b""):
+            return []
+        urls = _KUBECTL_URL.findall(content)
+        if content.startswith(_KUBECTL_START) and len(urls) == len(_URL_KEY.findall(content)):
+            return [url.decode() for url in urls]
+    return _parse_urls(path)
+
+
+def _parse_urls(path: str) -> list[str]:
     from kube32_sim.apimachinery.inputs.documents import parse_documents
     from kube32_sim.apimachinery.inputs.text import decode_stream
 

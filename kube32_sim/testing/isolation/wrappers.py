@@ -18,12 +18,13 @@ from json import dumps
 from pathlib import Path
 from shlex import quote
 
-from kube32_sim.apimachinery.mock_defenses.unmocked import is_file, unmocked_os
+from kube32_sim.apimachinery.mock_defenses.unmocked import is_file, read_real_file, unmocked_os
+from kube32_sim.testing.isolation import OPT_OUT, REASON
 
 REFUSAL = (
-    "a script gave your own kubeconfig to Helm or kubectl, and got an address that refuses connections instead, "
-    "because this run is isolated and the test has not asked for a simulated cluster. To run the script against the "
-    "simulator, add the kube32 fixture. To test a real cluster, give it a run of its own with -o kube32_isolate=false."
+    "a script gave your own kubeconfig to Helm or kubectl, and got an address that refuses connections instead. "
+    f"{REASON}, and the test has not asked for a simulated cluster. To run the script against the simulator, add the "
+    f"kube32 fixture. To test a real cluster instead, give its tests a run of their own, and {OPT_OUT}."
 )
 _PROGRAMS = ("kubectl", "helm")
 # The names of the variables have a prefix, because assigning to an exported one would change it for the program.
@@ -69,11 +70,12 @@ class Wrappers:
 
     def __init__(self, directory: Path, servers: Mapping[str, str], simulator: Path) -> None:
         self._simulator = simulator
-        self._has_asked = False
+        self._has_asked: bool | None = None
         # These files stay outside the directory, because a shell would take them for commands.
         self._substitute = directory.with_name("substitute")  # a link to the simulator's file or to the next one
         self._refusing = directory.with_name("refusing")
         self._refusals = directory.with_name("refusals")  # has a byte for each
+        self._refusing_text = _format_refusing_kubeconfig(self._refusals)
         conditions = [
             f'{{ [ "$1" -ef {quote(path)} ] && command -p grep -qF -e {quote(server)} {quote(path)}; }}'
             for path, server in servers.items()
@@ -92,12 +94,11 @@ class Wrappers:
             os.environ["PATH"] = os.pathsep.join([str(directory), *os.get_exec_path()])
 
     def choose_kubeconfig(self, has_asked: bool) -> None:
-        if has_asked and self._has_asked:
-            return
-        self._has_asked = has_asked
-        if not has_asked:  # Write it each time, because a script may have changed it with `kubectl config`.
-            _write_file(self._refusing, _format_refusing_kubeconfig(self._refusals))
-        replace_link(self._substitute, self._simulator if has_asked else self._refusing)
+        if not has_asked and not _has_text(self._refusing, self._refusing_text):  # `kubectl config` may change it.
+            _write_file(self._refusing, self._refusing_text)
+        if has_asked != self._has_asked:
+            self._has_asked = has_asked
+            replace_link(self._substitute, self._simulator if has_asked else self._refusing)
 
     def count_refusals(self) -> int:
         """Return how many programs have tried to connect with the kubeconfig that refuses them."""
@@ -121,6 +122,10 @@ def _format_refusing_kubeconfig(refusals: Path) -> str:
         "contexts: [{name: kube32-sim, context: {cluster: kube32-sim, user: kube32-sim}}]\n"
         "current-context: kube32-sim\n"
     )
+
+
+def _has_text(path: Path, text: str) -> bool:
+    return is_file(path) and read_real_file(path) == os.fsencode(text)
 
 
 def _write_file(path: Path, text: str) -> None:

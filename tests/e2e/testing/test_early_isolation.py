@@ -6,7 +6,7 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.testing import Kube32
-from tests.support.plugin import DISABLED_PLUGINS, Suite
+from tests.support.plugin import SETTINGS, Suite
 
 APP = """
 import contextlib, os, pathlib, urllib.request, yaml
@@ -70,56 +70,56 @@ def test_node_id_of_a_test_without_the_fixture_is_isolated(suite: Suite, product
     assert production.requests("create") == []
 
 
-@pytest.mark.slow
-def test_last_failed_test_is_refused_again(suite: Suite, pytester: pytest.Pytester, production: Kube32) -> None:
-    suite.write(test_a="def test_it(kube32): ...", test_b="import app\ndef test_it(): app.write()")
-    options = [option for option in DISABLED_PLUGINS if "cacheprovider" not in option]
-    pytester.runpytest_subprocess(*options).assert_outcomes(passed=1, failed=1)
-    pytester.runpytest_subprocess(*options, "--lf").assert_outcomes(failed=1)
-    assert production.requests("create") == []
+FORGETFUL = "import app\ndef test_it({}): app.write()"
+OWN_FIXTURE = "import pytest\n@pytest.fixture\ndef {}({}): ...\n"
+GLOB = "import glob\npytest_plugins = [path[:-3] for path in glob.glob('fixtures_*.py')]\n"
+# The source of test_b.py and of the files beside it. None of them shows that the test needs isolation.
+LAYOUTS = {
+    "no mention of the simulator": {"test_b": FORGETFUL.format("")},
+    "fixture only in another file": {"test_a": TESTS, "test_b": FORGETFUL.format("")},
+    "unused fixture": {"conftest": AT_IMPORT + OWN_FIXTURE.format("cluster", "kube32"), "test_b": FORGETFUL.format("")},
+    "namesake of the fixture": {"conftest": OWN_FIXTURE.format("kube32", ""), "test_b": FORGETFUL.format("kube32")},
+    "parameter": {
+        "test_b": "import app, pytest\n@pytest.mark.parametrize('kube32', [1])\ndef test_it(kube32): app.write()"
+    },
+    "mock": {"test_b": "import app, unittest.mock\n@unittest.mock.patch('os.nice')\ndef test_it(kube32): app.write()"},
+    "annotation": {"test_b": "import app\ndef helper(cluster: 'Kube32'): ...\ndef test_it(): app.write()"},
+    "function": {"test_b": "import app\ndef Cluster(): ...\ndef test_it(): Cluster(); app.write()"},
+}
 
 
-@pytest.mark.slow
-def test_option_of_a_conftest_does_not_hide_the_tests(suite: Suite, production: Kube32) -> None:
-    suite.write(conftest=AT_IMPORT + "def pytest_addoption(parser): parser.addoption('--data')", test_it=TESTS)
-    (suite.home / "data").mkdir()
-    suite.run("-k", "with_fixture", "--data", "data").assert_outcomes(passed=1)
-    assert production.requests("create") == []
-
-
-def test_file_of_a_real_cluster_still_reaches_it(suite: Suite, production: Kube32) -> None:
-    suite.write(
-        conftest=AT_IMPORT + "import pytest\n@pytest.fixture\ndef simulated(kube32): ...",
-        test_simulated="def test_it(simulated): ...",
-        test_real="import app\ndef test_it(): app.write()  # not with kube32",
+@pytest.mark.sample(1)
+@pytest.mark.parametrize("layout", LAYOUTS)
+def test_single_file_is_isolated_and_learns_why(suite: Suite, production: Kube32, layout: str) -> None:
+    suite.write(**LAYOUTS[layout])
+    result = suite.run("test_b.py")
+    result.assert_outcomes(failed=1)
+    result.stdout.fnmatch_lines(
+        ["E *kube32-sim is installed*add the kube32 fixture*kube32_isolate = false*real cluster*"]
     )
-    suite.run("test_real.py").assert_outcomes(passed=1)
-    assert len(production.requests("create")) == 2
+    assert production.requests() == []
 
 
-def test_project_that_only_has_us_installed_reaches_its_cluster(suite: Suite, production: Kube32) -> None:
-    suite.write(conftest=AT_IMPORT, test_it=AT_IMPORT + "def test_it(): app.write()")
+@pytest.mark.slow
+@pytest.mark.parametrize("source", ["glob", "installed plugin"])
+def test_write_at_import_is_refused_wherever_the_fixture_comes_from(
+    suite: Suite, production: Kube32, source: str
+) -> None:
+    suite.write(fixtures_a=OWN_FIXTURE.format("cluster", "kube32"), test_b=AT_IMPORT + FORGETFUL.format("cluster"))
+    if source == "glob":
+        suite.write(conftest=GLOB + AT_IMPORT)
+    else:
+        with (suite.distribution / "entry_points.txt").open("a") as file:
+            file.write("\ncompany = fixtures_a")
+    suite.run().assert_outcomes(passed=1)
+    assert production.requests() == []
+
+
+def test_project_that_opts_out_reaches_its_cluster(suite: Suite, production: Kube32) -> None:
+    suite.write(conftest=AT_IMPORT, test_it=AT_IMPORT + FORGETFUL.format(""))
+    suite.settings(f"{SETTINGS}kube32_isolate = false")
     suite.run().assert_outcomes(passed=1)
     assert len(production.requests("create")) == 3
-
-
-@pytest.mark.slow
-def test_last_failed_test_in_the_directory_of_a_real_cluster_still_reaches_it(
-    suite: Suite, pytester: pytest.Pytester, production: Kube32
-) -> None:
-    failing = "import app\ndef test_it(): app.write(); assert False"
-    suite.write(test_simulated=TESTS, **{"real/test_real": failing})
-    options = [option for option in DISABLED_PLUGINS if "cacheprovider" not in option]
-    pytester.runpytest_subprocess(*options, "real").assert_outcomes(failed=1)
-    pytester.runpytest_subprocess(*options, "real", "--lf").assert_outcomes(failed=1)
-    assert len(production.requests("create")) == 2
-
-
-@pytest.mark.slow
-def test_node_id_in_the_file_of_a_real_cluster_still_reaches_it(suite: Suite, production: Kube32) -> None:
-    suite.write(test_simulated=TESTS, test_real="import app\ndef test_it(): app.write()")
-    suite.run("test_real.py::test_it").assert_outcomes(passed=1)
-    assert len(production.requests("create")) == 1
 
 
 SERVER_OPTIONS = """

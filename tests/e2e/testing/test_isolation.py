@@ -317,7 +317,7 @@ def pytest_runtest_logfinish():
     with ThreadPoolExecutor() as thread:
         thread.submit(use_defaults).result()
 """
-LATE_BEGINNING = """
+LATE_CLUSTER = """
 from helpers import *
 from unittest import mock
 
@@ -330,15 +330,14 @@ def saved_environment():
         yield
 
 def test_request_at_run_time(request, saved_environment):
-    reach("nodes")
-    cluster = request.getfixturevalue(f"kube{32}")  # The source does not tell which fixture this is.
+    cluster = request.getfixturevalue("kube32")
     assert_leads_to(server(), cluster)
 """
 
 
 @pytest.mark.usefixtures("production")
-def test_isolation_that_a_fixture_begins_never_ends(suite: Suite) -> None:
-    suite.write(conftest=EXIT_HANDLERS + BETWEEN_TESTS, test_it=LATE_BEGINNING)
+def test_isolation_never_ends(suite: Suite) -> None:
+    suite.write(conftest=EXIT_HANDLERS + BETWEEN_TESTS, test_it=LATE_CLUSTER)
     suite.run("-o", "kube32_isolate=auto").assert_outcomes(passed=1)
 
 
@@ -398,36 +397,7 @@ def test_true_isolates_code_that_runs_at_import(suite: Suite) -> None:
     (suite.home / "pyproject.toml").write_text("[tool.pytest]\nkube32_isolate = true\n")
     result = suite.run("-c", "pyproject.toml")
     result.assert_outcomes(passed=1, failed=1)
-    result.stdout.fnmatch_lines(["_* test_copied_environment *", "*add the kube32 fixture*is isolated*"])
-
-
-EARLY_PLUGIN = """
-import os, socket, subprocess, sys, pytest
-
-def read_state():
-    owners = (socket, socket.socket, subprocess.Popen, pytest.FixtureRequest, pytest.FixtureDef)
-    variables = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST_")}
-    finders = [finder for finder in sys.meta_path if finder.__module__.startswith("kube32")]
-    return [variables, finders, *(dict(vars(owner)) for owner in owners)]
-
-STATE = read_state()
-"""
-UNRELATED = """
-from helpers import *
-import early_plugin
-
-def test_unaffected():
-    assert early_plugin.read_state() == early_plugin.STATE
-    reach("nodes")
-"""
-
-
-@pytest.mark.usefixtures("production")
-@pytest.mark.parametrize("options", [(), pytest.param(("-n", "1"), marks=pytest.mark.slow)], ids=["serial", "xdist"])
-def test_run_without_a_cluster_has_no_patch_or_changed_variable(suite: Suite, options: tuple[str, ...]) -> None:
-    suite.write(early_plugin=EARLY_PLUGIN, test_it=UNRELATED)
-    # The legacypath plugin, which is part of pytest, patches pytest's classes itself.
-    suite.run("-p", "early_plugin", "-p", "no:legacypath", *options).assert_outcomes(passed=1)
+    result.stdout.fnmatch_lines(["_* test_copied_environment *", "*is isolated*add the kube32 fixture*"])
 
 
 STAGING = """

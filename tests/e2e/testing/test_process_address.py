@@ -481,7 +481,6 @@ def test_fixture_that_reaches_the_session_before_or_after_kube32_gets_a_warning(
     result.stdout.fnmatch_lines(["*::test_set_up", "*::test_teardown", "*must depend on kube32*"])
 
 
-def test_failed_import_before_isolation_names_the_setting(suite: Suite) -> None:
+def test_client_can_be_created_at_import_in_a_run_without_a_fixture(suite: Suite) -> None:
     suite.write(test_app="import app\n\ndef test_app(): pass")
-    result = suite.run()
-    result.stdout.fnmatch_lines(["*ConfigException*", "hint: *put `kube32_isolate = true` in pytest.ini"])
+    suite.run().assert_outcomes(passed=1)

@@ -236,12 +236,21 @@ def test_failure_output_shows_actual_state_and_cause(suite: Suite) -> None:
     assert "kube32_sim/cluster/sync" not in text, "a failure shows the test's line, and not the plugin's own"
 
 
+def test_native_toml_settings_pass_strict_config_and_a_misspelled_one_does_not(suite: Suite) -> None:
+    suite.write(test_it="def test_it(kube32): assert len(kube32.list('nodes')) == 3 and kube32.options.strict")
+    settings = "[tool.pytest]\nkube32_nodes = 3\nkube32_strict = true\nkube32_isolate = false\n"
+    (suite.home / "pyproject.toml").write_text(settings)
+    suite.run("-c", "pyproject.toml", "--strict-config").assert_outcomes(passed=1)
+    (suite.home / "pyproject.toml").write_text(f"{settings}kube32_node = 3")
+    suite.run("-c", "pyproject.toml", "--strict-config").stderr.fnmatch_lines(["*Unknown config option: kube32_node"])
+
+
 IDLE = """
 import sys
 
 def test_nothing_is_imported():
     loaded = {name for name in sys.modules if name.startswith(("kube32_", "aiohttp", "uvloop", "orjson"))}
-    assert {name for name in loaded if not name.startswith("kube32_sim.options")} <= {
+    assert loaded <= {
         "kube32_sim",
         "kube32_sim.apimachinery",
         "kube32_sim.apimachinery.mock_defenses",
@@ -249,10 +258,8 @@ def test_nothing_is_imported():
         "kube32_sim.apimachinery.mock_defenses.unmocked",
         "kube32_sim.apimachinery.util",
         "kube32_sim.apimachinery.util.client_libraries",
-        "kube32_sim.apimachinery.util.durations",
         "kube32_sim.apimachinery.util.hosts",
         "kube32_sim.apimachinery.util.threads",
-        "kube32_sim.apimachinery.util.usage_errors",
         "kube32_sim.testing",
         "kube32_sim.testing.clusters",
         "kube32_sim.testing.environment",
@@ -260,15 +267,15 @@ def test_nothing_is_imported():
         "kube32_sim.testing.isolation.address",
         "kube32_sim.testing.isolation.asking",
         "kube32_sim.testing.isolation.backups",
-        "kube32_sim.testing.isolation.closure",
+        "kube32_sim.testing.isolation.imports",
         "kube32_sim.testing.isolation.defaults",
-        "kube32_sim.testing.isolation.evidence",
+        "kube32_sim.testing.isolation.refuser",
         "kube32_sim.testing.isolation.guard",
         "kube32_sim.testing.isolation.leftover_threads",
         "kube32_sim.testing.isolation.libraries",
         "kube32_sim.testing.isolation.plugin",
-        "kube32_sim.testing.isolation.run_files",
-        "kube32_sim.testing.isolation.sources",
+        "kube32_sim.testing.isolation.turned_away",
+        "kube32_sim.testing.isolation.workers",
         "kube32_sim.testing.isolation.user_clusters",
         "kube32_sim.testing.isolation.wrappers",
         "kube32_sim.testing.options",
@@ -276,7 +283,6 @@ def test_nothing_is_imported():
         "kube32_sim.testing.patches",
         "kube32_sim.testing.plugin",
         "kube32_sim.testing.report_hooks",
-        "kube32_sim.testing.suite",
         "kube32_sim.version",
     }
 """

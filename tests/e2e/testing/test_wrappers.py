@@ -95,10 +95,10 @@ def test_users_own_wrapper_does_not_find_ours_again(suite: Suite, monkeypatch: p
 
 
 @pytest.mark.slow
-def test_script_of_a_run_without_the_simulator_reaches_the_users_cluster(suite: Suite, production: Kube32) -> None:
+def test_script_of_a_run_that_opts_out_reaches_the_users_cluster(suite: Suite, production: Kube32) -> None:
     test = "def test_it(): run_script('export KUBECONFIG=~/.kube/config; kubectl create configmap a')"
     suite.write(test_it=HEADER + test)
-    suite.run().assert_outcomes(passed=1)
+    suite.run("-okube32_isolate=false").assert_outcomes(passed=1)
     production.get("configmap/a")
 
 

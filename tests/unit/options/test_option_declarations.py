@@ -28,7 +28,7 @@ from kube32_sim.options import (
 from kube32_sim.options.declaration import Option, get_options
 from kube32_sim.options.serve import DurationLike, PathLike
 from kube32_sim.options.values import Boolean, Choice, ConfigFile, CountsOrFile, Duration, File, Group
-from kube32_sim.testing.options import build_options
+from kube32_sim.testing.cluster_options import build_options
 
 ALL_OPTIONS = [
     pytest.param(options_class, name, option, id=name)

@@ -47,6 +47,9 @@ def guard(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, warnings: list[str]) 
     # The guard never removes its patches, so let `monkeypatch` make them.
     monkeypatch.setattr("kube32_sim.testing.patches.replace", monkeypatch.setattr)
     monkeypatch.setattr("kube32_sim.testing.patches._connect_decorators", [])
+    monkeypatch.setattr("kube32_sim.testing.isolation.guard._replacements", {})
+    monkeypatch.setattr("kube32_sim.testing.isolation.imports._callbacks", {})
+    monkeypatch.setattr(sys, "meta_path", list(sys.meta_path))
     monkeypatch.setattr(socket.socket, "connect", socket.socket.connect)
     return Guard(UserClusters(), lambda: Path("simulator"), warnings.append)
 
@@ -122,6 +125,25 @@ def test_name_is_refused_before_it_is_resolved(guard: Guard, field: str, url: st
     with pytest.raises(IsolationError):
         socket.getaddrinfo(b"prod.invalid", port)
     assert "hunter2" not in guard.pop_refusals()
+
+
+@pytest.mark.parametrize(
+    "entry",
+    [
+        "    server: https://prod.invalid",
+        "    server: https://other.invalid\n    proxy-url: https://prod.invalid",
+        '    server: "https://prod.invalid"',
+        "    server: https://prod.invalid # production",
+        "    server: >-\n      https://prod.invalid",
+        "    server: https://other.invalid\n- cluster: {'server' : https://prod.invalid}",
+    ],
+)
+@pytest.mark.parametrize(("encoding", "newline"), [("utf-8", "\n"), ("utf-8-sig", "\r\n"), ("utf-16", "\r\n")])
+def test_server_is_found_however_the_file_is_written(guard: Guard, entry: str, encoding: str, newline: str) -> None:
+    Path("config").write_text(f"apiVersion: v1\nclusters:\n- cluster:\n{entry}\n", encoding, newline=newline)
+    guard.install()
+    with pytest.raises(IsolationError):
+        socket.getaddrinfo("prod.invalid", 443)
 
 
 def test_address_of_the_surrounding_cluster_is_refused(guard: Guard) -> None:
@@ -525,7 +547,10 @@ def test_fork_does_not_change_the_home_of_its_parent(
 ) -> None:
     defaults.enter()
     parent_config = Path.home() / ".kube/config"
-    with patch("os.getpid", return_value=-1), defaults.lead_to(Target(tmp_path / "notes")):
+    with (
+        patch("kube32_sim.testing.isolation.defaults.getpid", return_value=-1),
+        defaults.lead_to(Target(tmp_path / "notes")),
+    ):
         assert (Path.home() / ".kube/config").read_text() == "the simulator's"
         assert address.url in parent_config.read_text()
 

@@ -8,7 +8,7 @@ import pytest
 
 from kube32_sim.options import OptionError
 from kube32_sim.testing import ApiWarning, matching, plugin, report_hooks
-from kube32_sim.testing.options import build_options
+from kube32_sim.testing.cluster_options import build_options
 from tests.support.objects import named_pod
 
 

@@ -69,8 +69,9 @@ def identify_listeners(port: int) -> set[int] | None:
 def list_own_listeners(pid: int) -> list[tuple[str, int]]:
     """Return the addresses and ports on which a process listens, without those of its children."""
     if sys.platform == "linux":
-        sockets = _read_socket_tables()
-        return [sockets[name] for name in _list_open_files(pid) if name in sockets]
+        names = [name for name in _list_open_files(pid) if name.startswith("socket:")]
+        sockets = _read_socket_tables() if names else {}  # The kernel is slow to write these, and each pytest run asks.
+        return [sockets[name] for name in names if name in sockets]
     with suppress(psutil.Error):  # The process has ended.
         return _list_addresses(psutil.Process(pid))
     return []

@@ -1,4 +1,4 @@
-"""Say so if the guess of `kube32_isolate = auto` may have kept a real cluster's tests from their cluster."""
+"""Say so if isolation may have kept a real cluster's tests from their cluster, in a run that has not asked for it."""
 
 from __future__ import annotations
 
@@ -8,21 +8,26 @@ from typing import Any, Literal
 
 import pytest
 
-from kube32_sim.testing.options import ISOLATE_SETTING
+from kube32_sim.testing.isolation import OPT_OUT, REASON
+from kube32_sim.testing.options import FIXTURE, ISOLATE_SETTING
 
 type _Fact = Literal["cluster", "refusal", "skip after refusal", "skip", "pass"]
 
-_FACTS = "kube32_guess_facts"  # An xdist worker or a fork sets this in its reports, and a worker in its final output.
+_FACTS = "kube32_isolation_facts"  # An xdist worker or a fork sets this in its reports, and a worker in its output.
 _SUMMARY = (
-    "kube32-sim: this run was isolated from your own clusters, because {evidence} seems to use the simulator. But no "
-    "simulated cluster was started, and a client was turned away.\n"
-    f"To test a real cluster, pass -o {ISOLATE_SETTING}=false. Otherwise, pass -o {ISOLATE_SETTING}=true."
+    f"kube32-sim: a client was turned away, and no simulated cluster was started. {REASON}.\n"
+    f"For a simulated cluster, add the {FIXTURE} fixture. To test a real cluster instead, {OPT_OUT}.\n"
+    f"If neither is needed, set {ISOLATE_SETTING} = true to end this message."
 )
 _FAILURE = "The run fails, because its tests may have been skipped for that reason."
 
 
-class GuessCheck:
-    """A pytest plugin for a run that was isolated because of `evidence`, which is a file and line.
+def _is_skip(report: pytest.TestReport) -> bool:
+    return report.skipped and not hasattr(report, "wasxfail")
+
+
+class TurnedAwayCheck:
+    """A pytest plugin for a run with `kube32_isolate = auto`.
 
     Args:
         count_refusals: Returns how often isolation has turned a client away so far.
@@ -31,13 +36,12 @@ class GuessCheck:
     def __init__(
         self,
         config: pytest.Config,
-        evidence: str,
         *,
         count_refusals: Callable[[], int],
         has_started_cluster: Callable[[], bool],
     ) -> None:
         self._config = config
-        self._summary: str | None = _SUMMARY.format(evidence=evidence)  # until it has been shown
+        self._summary: str | None = _SUMMARY  # until it has been shown
         self._count_refusals = count_refusals
         self._has_started_cluster = has_started_cluster
         self._refusals_before_test = 0
@@ -63,16 +67,18 @@ class GuessCheck:
     @pytest.hookimpl(hookwrapper=True, tryfirst=True)  # An inner wrapper tells an xfail from a skip.
     def pytest_runtest_makereport(self) -> Generator[None, Any]:
         report: pytest.TestReport = (yield).get_result()
-        if report.skipped and not hasattr(report, "wasxfail"):
-            self._facts.add("skip")
-            if self._count_refusals() > self._refusals_before_test:
-                self._facts.add("skip after refusal")
-        elif report.passed and report.when == "call":
-            self._facts.add("pass")
-        setattr(report, _FACTS, self._collect_facts())
+        if _is_skip(report) and self._count_refusals() > self._refusals_before_test:
+            self._facts.add("skip after refusal")
+        # The reports of a run without Kubernetes stay as they are, because some plugins print all of their attributes.
+        if report.when == "teardown" and {"cluster", "refusal"}.intersection(facts := self._collect_facts()):
+            setattr(report, _FACTS, facts)
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         self._facts.update(getattr(report, _FACTS, ()))
+        if _is_skip(report):
+            self._facts.add("skip")
+        elif report.passed and report.when == "call":
+            self._facts.add("pass")
 
     def pytest_collectreport(self, report: pytest.CollectReport) -> None:
         if report.skipped:

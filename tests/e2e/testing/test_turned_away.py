@@ -1,4 +1,4 @@
-"""Run suites for a real cluster that seem to use the simulator. A second simulator plays the real cluster."""
+"""Run suites for a real cluster that have not opted out of isolation. A second simulator plays the real cluster."""
 
 import pytest
 
@@ -7,14 +7,6 @@ from tests.support.plugin import Suite
 
 pytestmark = pytest.mark.usefixtures("real_run")
 
-CONFTEST = """
-import os, pytest
-
-@pytest.fixture(autouse=True)
-def cluster(request):
-    if not os.environ.get("REAL"):
-        return request.getfixturevalue("kube32")
-"""
 PROBES = """
 import os, pathlib, subprocess, urllib.request, pytest, yaml
 
@@ -33,6 +25,17 @@ def script(command="get --raw /version"):
     pathlib.Path("probe.sh").write_text(f"export KUBECONFIG=~/.kube/config; kubectl {command}")
     return subprocess.run(["sh", "probe.sh"]).returncode == 0
 
+def kubectl_context():
+    return subprocess.run("kubectl --context production get --raw /version".split()).returncode == 0
+
+def client_context():
+    from kubernetes import config
+    try:
+        config.load_kube_config(context="production")
+    except config.ConfigException:
+        return False
+    return True
+
 def require(is_reachable):
     if not is_reachable:
         pytest.skip("no cluster", allow_module_level=True)
@@ -40,7 +43,7 @@ def require(is_reachable):
 HEADER = "from probes import *\n"
 PASSING = "def test_unit(): ...\n"
 SKIPPING = "def test_board(): require(python())\n"
-SUMMARY = ["kube32-sim: *conftest.py:6 *", "*-o kube32_isolate=false*-o kube32_isolate=true*"]
+SUMMARY = ["kube32-sim: *kube32-sim is installed.", "*add the kube32 fixture*kube32_isolate = false*real cluster."]
 
 with_and_without_xdist = pytest.mark.parametrize(
     "options", [(), pytest.param(("-n", "2"), marks=pytest.mark.slow)], ids=["serial", "xdist"]
@@ -48,14 +51,13 @@ with_and_without_xdist = pytest.mark.parametrize(
 
 
 @pytest.fixture
-def real_run(suite: Suite, production: Kube32, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv("REAL", "1")
-    suite.write(conftest=CONFTEST, probes=PROBES)
+def real_run(suite: Suite, production: Kube32) -> None:
+    suite.write(probes=PROBES)
 
 
 @pytest.mark.sample(2)
 @with_and_without_xdist
-@pytest.mark.parametrize("client", ["python", "kubectl", "script"])
+@pytest.mark.parametrize("client", ["python", "kubectl", "script", "kubectl_context", "client_context"])
 def test_run_fails_if_a_test_is_turned_away_and_skips(suite: Suite, client: str, options: tuple[str, ...]) -> None:
     suite.write(test_it=HEADER + PASSING + SKIPPING.replace("python", client))
     result = suite.run(*options)
@@ -114,9 +116,7 @@ def test_other_results_stand_beside_the_summary(suite: Suite, source: str, optio
     ],
     ids=["no refusal", "fixture", "Cluster"],
 )
-def test_guess_is_not_doubted_without_a_refusal_or_with_a_cluster(
-    suite: Suite, source: str, options: tuple[str, ...]
-) -> None:
+def test_no_summary_without_a_refusal_or_with_a_cluster(suite: Suite, source: str, options: tuple[str, ...]) -> None:
     suite.write(test_it=HEADER + source)
     result = suite.run(*options)
     assert result.ret == 0
@@ -133,30 +133,13 @@ def test_both_remedies_work(suite: Suite, setting: str, outcome: str) -> None:
 
 
 @pytest.mark.slow
-def test_conditionally_ignored_file_is_named(suite: Suite) -> None:
-    conftest = "import os\nif os.environ.get('REAL'):\n    collect_ignore = ['test_simulated.py']"
-    suite.write(conftest=conftest, test_simulated="def test_it(kube32): ...", test_it=HEADER + SKIPPING)
-    result = suite.run()
-    assert result.ret == 1
-    result.stdout.fnmatch_lines(["kube32-sim: *test_simulated.py:1 *"])
-
-
-@pytest.mark.slow
 def test_conftest_that_ends_the_run_gets_the_summary_too(suite: Suite) -> None:
-    suite.write(conftest=f"{CONFTEST}{HEADER}assert python()", test_it=PASSING)
+    suite.write(conftest=f"{HEADER}assert python()", test_it=PASSING)
     suite.run().stderr.fnmatch_lines(SUMMARY)
 
 
-@pytest.mark.sample(1)
-@pytest.mark.parametrize(
-    "source",
-    [
-        "@pytest.fixture\ndef kube32(): ...\ndef test_it(kube32): assert python()",
-        "@pytest.mark.parametrize('kube32', [1])\ndef test_it(kube32): assert python()",
-        "from unittest import mock\n@mock.patch('probes.script')\ndef test_it(kube32): assert python()",
-    ],
-    ids=["fixture", "parametrize", "mock"],
-)
-def test_namesake_of_our_fixture_reaches_the_real_cluster(suite: Suite, source: str) -> None:
-    suite.write(conftest="", test_it=HEADER + source)
-    suite.run().assert_outcomes(passed=1)
+def test_kubectl_learns_why_it_is_turned_away(suite: Suite) -> None:
+    suite.write(test_it=f"{HEADER}def test_it(): assert kubectl()")
+    suite.run().stdout.fnmatch_lines(
+        ["*Captured stderr call*", "*kube32-sim is installed*fixture*= false*real cluster"]
+    )
