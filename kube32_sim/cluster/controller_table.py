@@ -57,9 +57,9 @@ from kube32_sim.cluster.controller_descriptor import (
     Enabled,
     UnsimulatedController,
 )
-from kube32_sim.features.strict.surface import is_deleted_with_owner
+from kube32_sim.features.strict.served import get_served_api
 from kube32_sim.kubelet.runtime.usage import create_usage_reader, is_reporting_usage
-from kube32_sim.options import Traits
+from kube32_sim.options import Traits, get_firmware
 from kube32_sim.storage.interface import Store
 
 ATTACHABLE_SOURCES = tuple(f'"{source}":'.encode() for source in ("csi", *MIGRATED_SOURCES))
@@ -146,7 +146,14 @@ def _create_device_discovery(context: ControllerContext) -> Controller:
 def _create_firmware_rollout(context: ControllerContext) -> Controller:
     from kube32_controllers.kube32.firmware_rollout import FirmwareRolloutController
 
-    return FirmwareRolloutController(only_first=context.options.strict)
+    refuses_second = get_firmware(context.options.firmware).api.refuses_second_rollout
+    return FirmwareRolloutController(only_first=context.options.strict and not refuses_second)
+
+
+def _create_garbage_collector(context: ControllerContext) -> Controller:
+    served = get_served_api(get_firmware(context.options.firmware))
+    follows_owner = served.is_deleted_with_owner if context.options.strict else None
+    return GarbageCollector(context.store, context.table, context.computed_resources, follows_owner=follows_owner)
 
 
 def _create_ingress(context: ControllerContext) -> Controller:
@@ -823,12 +830,7 @@ CONTROLLERS = (
     ),
     ControllerDescriptor(
         name="garbage-collector",
-        create=lambda context: GarbageCollector(
-            context.store,
-            context.table,
-            context.computed_resources,
-            follows_owner=is_deleted_with_owner if context.options.strict else None,
-        ),
+        create=_create_garbage_collector,
         aliases=("garbage-collector-controller", "garbagecollector"),
         service_account="generic-garbage-collector",
     ),

@@ -266,7 +266,7 @@ class Engine:
         if self.options.strict:
             raise OptionError(
                 "local programs cannot be used with --strict, because real boards load only Wasm modules, and kube32 "
-                "has no ServiceAccount tokens; start the cluster without it"
+                "gives pods no ServiceAccount tokens; start the cluster without it"
             )
         if self.options.store_config.kind == "etcd":
             raise OptionError(

@@ -33,6 +33,7 @@ from kube32_sim.cluster.initial_state import InitialState
 from kube32_sim.cluster.profile import Profile
 from kube32_sim.cluster.simulation import SimulationParts
 from kube32_sim.features.boards.external_faults import wrap_with_node_faults
+from kube32_sim.features.boards.kubelet_requests import wrap_with_annotation_reads, wrap_with_minimal_responses
 from kube32_sim.features.boards.lease_warning import wrap_with_second_kubelet_warning
 from kube32_sim.features.boards.overcommit import OvercommitDetector
 from kube32_sim.features.dashboard import wrap_with_summaries
@@ -47,6 +48,7 @@ from kube32_sim.features.strict.misread_requests import (
     wrap_with_put_warning,
     wrap_with_stream_warning,
 )
+from kube32_sim.features.strict.served import get_served_api
 from kube32_sim.features.strict.warnings import wrap_with_lock_warning, wrap_with_read_warning, wrap_with_warnings
 from kube32_sim.features.why.status_reports import StatusReports
 from kube32_sim.options import ServeOptions
@@ -112,7 +114,7 @@ def build_handlers(
             partial(wrap_with_second_kubelet_warning, registry.store, callbacks.has_local_kubelet),
             *_list_inner_middleware(profile, api, simulation, callbacks.address),
         ],
-        request_filter=StrictFilter(registry, non_resource_handler) if profile.api.strict else None,
+        request_filter=StrictFilter(registry, non_resource_handler, profile.firmware) if profile.api.strict else None,
         intercept_non_resource=fault_middleware.intercept_non_resource,
         observe_refusal=reports.observe_refusal,
         plain_errors=profile.api.plain_errors,
@@ -130,21 +132,28 @@ def _list_clock_middleware(options: ServeOptions, simulation: SimulationParts) -
 
 def _list_middleware(profile: Profile, api: InProcessApi, faults: FaultMiddleware) -> list[Middleware]:
     middleware: list[Middleware] = [faults.wrap]
+    board_api = profile.firmware.api
+    if board_api.guards_kubelet_requests:  # The warnings need the body of the response.
+        middleware.append(wrap_with_minimal_responses)
     if profile.api.warn_about_boards:
         rules = build_warning_rules(profile, api.scheduler)
         middleware.append(partial(wrap_with_warnings, api.registry.blobs, rules))
-        middleware.append(wrap_with_read_warning)
-        middleware.append(wrap_with_lock_warning)
-        middleware.append(wrap_with_dry_run_warning)
+        middleware.append(partial(wrap_with_read_warning, get_served_api(profile.firmware)))
+        if not board_api.checks_versions:
+            middleware.append(wrap_with_lock_warning)
+        if not board_api.reads_eviction_options:
+            middleware.append(wrap_with_dry_run_warning)
     if profile.api.strict:
-        middleware += [wrap_with_stream_warning, wrap_with_put_warning]
+        middleware.append(wrap_with_stream_warning)
+        if not board_api.completes_updates:
+            middleware.append(wrap_with_put_warning)
     return middleware
 
 
 def build_warning_rules(profile: Profile, scheduler: Scheduler | None) -> WarningRules:
     """Return the settings that decide which ignored fields get a warning, over HTTP and from a handle."""
     cache = None if scheduler is None else scheduler.cache
-    return WarningRules(load_algorithm(profile.scheduler), strict=profile.api.strict, cache=cache)
+    return WarningRules(load_algorithm(profile.scheduler), profile.firmware, strict=profile.api.strict, cache=cache)
 
 
 def _list_inner_middleware(
@@ -166,11 +175,13 @@ def _list_inner_middleware(
         and not profile.firmware.has_constant_memory
     ):
         middleware.append(OvercommitDetector(store, api.recorder.record).wrap)
+    if profile.firmware.api.guards_kubelet_requests:
+        middleware.append(partial(wrap_with_annotation_reads, api.registry))
     hints = KubectlHints(
         api.registry,
         simulation.runtime,
         address,
-        has_kube32_workloads=profile.api.lenient and profile.has_controllers,
+        has_kube32_workloads=profile.has_controllers and not profile.traits.has_upstream_workloads,
         pod_stop_latency=profile.kubelet.pod_stop_latency,
     )
     return [*middleware, hints.wrap, partial(wrap_with_summaries, api.registry, profile.firmware)]

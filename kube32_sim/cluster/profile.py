@@ -41,7 +41,7 @@ class ApiRules:
         cascade_by_default: A deletion without a propagation policy deletes the dependents of every kind, even a Job.
         extra_namespaces: Initial namespaces in addition to upstream's.
         warn_about_boards: Warn about requests that real kube32 would reject or partly ignore.
-        strict: Serve only kube32's API, with a board's limits, no Service addresses and no namespace checks.
+        strict: Serve only kube32's API, with a board's limits and no Service addresses.
         skip_simulated_webhooks: Skip an admission webhook, with a warning, if its backends are ready simulated pods.
         system_config_maps: Publish kube-apiserver's ConfigMaps in kube-system.
         token_volumes: ServiceAccount admission adds the token volume to pods.
@@ -154,7 +154,7 @@ def resolve_profile(options: ServeOptions) -> Profile:
         raise OptionError(f"{flag} {choice.scheduler} requires the scheduler, which --controllers disables")
     if choice.scheduler != KUBERNETES.scheduler:  # The other schedulers allocate no devices.
         controllers.pop("resourceclaim", None)
-    if options.strict:  # kube32 has no ServiceAccounts.
+    if options.strict:  # kube32 creates no ServiceAccounts or token Secrets.
         controllers.pop("serviceaccount", None)
         controllers.pop("serviceaccount-token", None)
     profile = replace(

@@ -9,7 +9,7 @@ from kube32_controllers.kube32.endpoints import ComputedEndpoints
 
 from kube32_sim.apimachinery.authorization import Authorizer
 from kube32_sim.apimachinery.clock.base import Clock
-from kube32_sim.apimachinery.group_resources import VALIDATING_POLICIES
+from kube32_sim.apimachinery.group_resources import REPLICA_SETS, VALIDATING_POLICIES
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.metrics import NODE_METRICS, POD_METRICS
@@ -31,16 +31,18 @@ from kube32_sim.apiserver.registry.resource_metrics import ResourceMetrics
 from kube32_sim.apiserver.registry.service_allocation import ServiceAllocators
 from kube32_sim.apiserver.registry.write import KindHook
 from kube32_sim.cluster.initial_state import InitialState
-from kube32_sim.cluster.profile import Profile, resolve_profile
+from kube32_sim.cluster.profile import KUBE32, KUBERNETES, Profile, resolve_profile
 from kube32_sim.features.boards.external_faults import NodeFaultHook
+from kube32_sim.features.boards.kubelet_requests import KubeletGuardHook
 from kube32_sim.features.boards.lease_warning import LeaseWarningHook
 from kube32_sim.features.boards.load_balancer_warning import LoadBalancerWarningHook
 from kube32_sim.features.boards.node_type_hook import NodeTypeHook
 from kube32_sim.features.boards.pod_warnings import PodWarningHook
 from kube32_sim.features.boards.rollout_warning import RolloutWarningHook
 from kube32_sim.features.boards.workload_counts import WorkloadCountHook
-from kube32_sim.features.strict import surface
 from kube32_sim.features.strict.field_warnings import FieldWarningHook
+from kube32_sim.features.strict.refused_writes import OwnedReplicaSetHook, RefusedFieldHook, SecondRolloutHook
+from kube32_sim.features.strict.served import get_served_api
 from kube32_sim.features.strict.storage import FlashUsage, limit_events_and_logs
 from kube32_sim.features.strict.verbatim_writes import VerbatimWriteHook
 from kube32_sim.kubelet.runtime.behaviors import BehaviorSet
@@ -127,14 +129,24 @@ def build_registry(
 
 
 def _select_write_rules(profile: Profile, *, has_scheduler: bool, binds_on_creation: bool) -> WriteRules:
-    return WriteRules(
+    rules = WriteRules(
         assumes_json=profile.api.lenient,
         board_grace_period=profile.firmware.grace_period if profile.traits.has_firmware else None,
         cascade_by_default=profile.api.cascade_by_default,
+        drops_misplaced_status=profile.firmware.api.guards_kubelet_requests,
         force_status_writes=binds_on_creation,
         moves_evicted_pods=profile.api.kube32_group and has_scheduler,
         requeues_victims=profile.scheduler == "kestrel",
-        without_finalizers=surface.SERVED_RESOURCES if profile.api.strict else (),
+    )
+    if not profile.api.strict:
+        return rules
+    board_api = profile.firmware.api
+    served = get_served_api(profile.firmware).resources.keys()
+    return rules._replace(
+        ignores_stale_versions=not board_api.checks_versions,
+        without_finalizers=() if board_api.honors_finalizers else served,
+        without_propagation=served - {REPLICA_SETS},
+        manages_from_first_apply=board_api.has_server_side_apply,
     )
 
 
@@ -184,16 +196,31 @@ def _build_board_hooks(profile: Profile, state: InitialState, *, has_scheduler: 
             PodWarningHook(state.store, blobs, profile.firmware, scheduler=scheduler, strict=profile.api.strict),
             LoadBalancerWarningHook(),
         )
-    if profile.api.warn_about_boards and not profile.api.strict:
-        hooks.append(RolloutWarningHook(state.store))
+    if profile.api.warn_about_boards:
+        hooks += _build_firmware_hooks(profile, state.store)
     if profile.api.lenient or "node-lifecycle" in profile.controllers:
         hooks.append(LeaseWarningHook(state.store, state.clock))
     if profile.api.lenient and "deployment" in profile.controllers:
         hooks.append(WorkloadCountHook())
     if profile.api.strict:
-        hooks += (FlashUsage(state.store), VerbatimWriteHook())
+        hooks += (FlashUsage(state.store, profile.firmware), VerbatimWriteHook(profile.firmware))
     if profile.api.warn_about_boards:
-        hooks.append(FieldWarningHook(state.store, scheduler=scheduler))
+        hooks.append(FieldWarningHook(state.store, profile.firmware, scheduler=scheduler))
+    return hooks
+
+
+def _build_firmware_hooks(profile: Profile, store: Store) -> list[KindHook]:
+    """Return the hooks that depend on what the firmware's API server refuses."""
+    board_api = profile.firmware.api
+    hooks: list[KindHook] = []
+    if board_api.refuses_unsupported_fields:
+        hooks += (OwnedReplicaSetHook(), RefusedFieldHook())
+    if board_api.refuses_second_rollout:
+        hooks.append(SecondRolloutHook(store))
+    elif not profile.api.strict:
+        hooks.append(RolloutWarningHook(store))
+    if board_api.guards_kubelet_requests:
+        hooks.append(KubeletGuardHook())
     return hooks
 
 
@@ -212,12 +239,16 @@ def _is_bare_api_server(options: ServeOptions) -> bool:
 
 def build_admission_config(options: ServeOptions) -> AdmissionConfig:
     profile = resolve_profile(options)
+    scheduling = profile.firmware.scheduling
+    has_board_scheduler = "scheduler" in profile.controllers and profile.scheduler != KUBERNETES.scheduler
     return AdmissionConfig(
         default_toleration_seconds=options.default_toleration_seconds,
         plugins=profile.admission_plugins,
         board_annotations=profile.api.board_annotations,
         sets_overhead=profile.firmware.sets_overhead,
-        require_namespace=not profile.api.strict,
+        prefers_nodes=scheduling.honors_constraints and profile.scheduler == KUBE32.scheduler,
+        binds_local_claims=scheduling.binds_local_claims and has_board_scheduler,
+        require_namespace=not profile.api.strict or profile.firmware.api.has_namespace_lifecycle,
         resolve_classes=not profile.api.strict,
         require_default_account=(
             "ServiceAccount" in options.enabled_plugins and "serviceaccount" not in profile.controllers

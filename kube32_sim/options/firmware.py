@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 
+from kube32_sim.options.board_api import RELEASE_0_2_API, BoardApi
 from kube32_sim.options.scheduling import BASELINE_SCHEDULING, RELEASE_0_2_SCHEDULING, SchedulingRules
 from kube32_sim.options.traits import KUBE32_TRAITS, Traits
 from kube32_sim.options.workloads import WorkloadRules
@@ -17,6 +18,7 @@ class Firmware:
         version: The version that simulated boards report until they are updated.
         traits: What its control plane has.
         scheduling: What its scheduler considers.
+        api: What its API server offers.
         default_memory: What the scheduler counts for a pod that declares no memory.
         grace_period: The seconds that a deleted pod gets by default, or None if its spec decides.
         max_pods: The number of unfinished pods that a board accepts, or None if there is no limit.
@@ -33,6 +35,7 @@ class Firmware:
     default_memory: int
     traits: Traits = KUBE32_TRAITS
     scheduling: SchedulingRules = BASELINE_SCHEDULING
+    api: BoardApi = field(default_factory=BoardApi)
     grace_period: int | None = 30
     max_pods: int | None = None
     has_constant_memory: bool = False
@@ -61,6 +64,7 @@ RELEASE_0_2 = replace(
     RELEASE_0_1,
     name="0.2",
     version="0.2.0",
+    api=RELEASE_0_2_API,
     scheduling=RELEASE_0_2_SCHEDULING,
     grace_period=None,
     traits=replace(

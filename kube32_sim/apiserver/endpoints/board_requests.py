@@ -24,7 +24,7 @@ from kube32_sim.apiserver.endpoints.request_context import RequestContext, read_
 from kube32_sim.apiserver.endpoints.responses import build_response
 from kube32_sim.apiserver.filters.origins import is_from_browser
 from kube32_sim.apiserver.registry.identity import is_board_lease
-from kube32_sim.apiserver.registry.interfaces import WriteRequest, WriteResult
+from kube32_sim.apiserver.registry.interfaces import WriteRequest, WriteResult, WriteRules
 from kube32_sim.apiserver.registry.lists import Page
 from kube32_sim.apiserver.registry.log_uploads import upload_log
 from kube32_sim.apiserver.registry.registry import Registry
@@ -72,7 +72,7 @@ def is_body_unlabeled(request: web.BaseRequest) -> bool:
     return request.content_type in _DEFAULT_MEDIA_TYPES and not is_from_browser(request)
 
 
-def get_patch_content_type(context: RequestContext, data: bytes, *, assumes_json: bool) -> str:
+def get_patch_content_type(context: RequestContext, data: bytes, rules: WriteRules) -> str:
     """Return the effective media type of a PATCH request.
 
     With `assumes_json`, a request that names no type of patch is a merge patch, as on kube32. Boards themselves
@@ -85,8 +85,8 @@ def get_patch_content_type(context: RequestContext, data: bytes, *, assumes_json
     resource_type = context.resource_type
     is_json = request.content_type == negotiation.JSON
     names_no_type = is_json or is_body_unlabeled(request)
-    if assumes_json:
-        _check_misplaced_pod_status(context, data, refuse=names_no_type)
+    if rules.assumes_json:
+        _check_misplaced_pod_status(context, data, refuse=names_no_type and not rules.drops_misplaced_status)
         if names_no_type:
             return "application/merge-patch+json"
     elif is_json and resource_type.schema and (resource_type.kind, context.info.subresource) in _JSON_PATCH_TARGETS:
@@ -168,7 +168,8 @@ async def create(registry: Registry, request: WriteRequest, obj: JsonObject) -> 
     """Create an object, applying kube32's special cases for Events and Leases.
 
     An Event without a name or generateName is named after its content, and repeating it increments the existing Event's
-    count. A node Lease that already exists is replaced instead of causing a conflict.
+    count. A node Lease that already exists is replaced instead of causing a conflict, unless the request is strict
+    and the firmware checks versions.
     """
     metadata = obj["metadata"]
     if request.resource_type.kind == "Event" and not metadata.get("name") and not metadata.get("generateName"):
@@ -176,7 +177,8 @@ async def create(registry: Registry, request: WriteRequest, obj: JsonObject) -> 
     if is_board_lease(request):
         _default_renew_time(registry, obj)
         named = request._replace(name=metadata.get("name", ""))
-        if registry.store.get(request.resource_type.group_resource, named.key) is not None:
+        may_replace = not request.strict or registry.rules.ignores_stale_versions
+        if may_replace and registry.store.get(request.resource_type.group_resource, named.key) is not None:
             authorize(registry.authorizer, request.user, _build_attributes(named, "update"))
             return replace(await registry.update(named, obj), created=True)
     return await registry.create(request, obj)

@@ -19,7 +19,7 @@ from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import conversion
 from kube32_sim.apiserver.endpoints.responses import LazyList, encode_protobuf_frame, encode_websocket_message
-from kube32_sim.apiserver.registry.field_manager import build_empty_object
+from kube32_sim.apiserver.registry.field_manager import build_empty_object, was_applied
 from kube32_sim.apiserver.registry.lists import Page
 from kube32_sim.storage.objects import StoredObject
 
@@ -32,13 +32,17 @@ def _encode_type_meta_prefix(kind: str, api_version: str) -> bytes:
 class VersioningCodec:
     """Converter between stored objects and the API version of a resource type.
 
-    With `omits_managed_fields`, no result has managedFields, which kube32 lacks.
+    With `omits_managed_fields`, no result has managedFields, as on kube32. `unless_applied` keeps those of an object
+    that has been applied on the server.
     """
 
-    def __init__(self, table: ResourceTable, *, omits_managed_fields: bool = False) -> None:
+    def __init__(
+        self, table: ResourceTable, *, omits_managed_fields: bool = False, unless_applied: bool = False
+    ) -> None:
         self._table = table
         self.omits_managed_fields = omits_managed_fields
-        self.key: Hashable = omits_managed_fields  # equal for codecs that produce identical output
+        self._unless_applied = unless_applied
+        self.key: Hashable = (omits_managed_fields, unless_applied)  # equal for codecs that produce identical output
 
     def _is_storage_version(self, resource_type: ResourceType) -> bool:
         """Return whether objects can be served in this resource type's version without conversion."""
@@ -53,9 +57,12 @@ class VersioningCodec:
         """Return whether the stored JSON of a resource type's objects can be served as it is."""
         return not self.omits_managed_fields and self._is_storage_version(resource_type)
 
+    def _hide_managed_fields(self, obj: JsonObject) -> JsonObject:
+        return obj if self._unless_applied and was_applied(obj) else strip_managed_fields(obj)
+
     def _convert(self, resource_type: ResourceType, obj: JsonObject) -> JsonObject:
         if self.omits_managed_fields:
-            obj = strip_managed_fields(obj)
+            obj = self._hide_managed_fields(obj)
         return obj if self._is_storage_version(resource_type) else conversion.from_storage_version(resource_type, obj)
 
     def _encode_without_type(self, resource_type: ResourceType, stored: StoredObject) -> bytes:
@@ -65,7 +72,7 @@ class VersioningCodec:
 
     def encode_metadata(self, stored: StoredObject) -> bytes:
         if self.omits_managed_fields:
-            return orjson.dumps(strip_managed_fields(stored.get_object())["metadata"])
+            return orjson.dumps(self._hide_managed_fields(stored.get_object())["metadata"])
         return stored.get_raw_metadata()
 
     def encode_item(self, resource_type: ResourceType, stored: StoredObject) -> bytes:

@@ -76,7 +76,9 @@ class ResourceHandler:
         )
         self._broadcaster = broadcaster
         self._codec = VersioningCodec(registry.table)
-        self._strict_codec = VersioningCodec(registry.table, omits_managed_fields=True)
+        self._strict_codec = VersioningCodec(
+            registry.table, omits_managed_fields=True, unless_applied=registry.rules.manages_from_first_apply
+        )
         self.streams = streams
         self._commands = commands
         self._remote_command_handler = RemoteCommandHandler(registry, broadcaster, streams, commands)
@@ -403,9 +405,7 @@ class ResourceHandler:
         self, context: RequestContext, resource_type: ResourceType
     ) -> tuple[Patcher | ApplyConfiguration, options.WriteOptions]:
         data = await read_body(context.request)
-        media_type = board_requests.get_patch_content_type(
-            context, data, assumes_json=self._registry.rules.assumes_json
-        )
+        media_type = board_requests.get_patch_content_type(context, data, self._registry.rules)
         patcher = Patcher(data, media_type, resource_type)
         # A few copy operations can produce a large object.
         context.input_size = LARGE_INPUT_BYTES if patcher.kind == "json" and b'"copy"' in data else len(data)

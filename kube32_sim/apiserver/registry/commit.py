@@ -225,7 +225,7 @@ class Committer:
         assert write.delete_options is not None
         if write.may_suspend:  # A snapshot load may have started during admission.
             await self._store.wait_until_writable()
-        old = write.current.get_object()
+        old = write.obj or write.current.get_object()
         finalize = resource_type.group_resource not in self._rules.without_finalizers
         options = write.delete_options
         if resource_type.group_resource == PODS and self._rules.board_grace_period is not None:

@@ -314,6 +314,18 @@ def preserve_timestamps(obj: JsonObject, old: JsonObject) -> None:
         obj["metadata"]["managedFields"] = old_entries
 
 
+def was_applied(obj: JsonObject | None) -> bool:
+    """Return whether a server-side apply manages any of an object's fields."""
+    return any(entry.get("operation") == "Apply" for entry in get_managed_fields(obj) or ())
+
+
+def keep_mark_of_apply(obj: JsonObject, old: JsonObject) -> None:
+    """Keep an empty entry of an applier that an update has left without fields, so that `was_applied` stays true."""
+    if was_applied(old) and not was_applied(obj) and (entries := get_managed_fields(obj)):
+        applier = next(entry for entry in get_managed_fields(old) if entry.get("operation") == "Apply")
+        obj["metadata"]["managedFields"] = [applier | {"fieldsV1": {}}, *entries]
+
+
 def _strip_timestamps(entries: list[JsonObject]) -> list[JsonObject]:
     return [{name: value for name, value in entry.items() if name != "time"} for entry in entries]
 
@@ -412,8 +424,18 @@ class FieldManager:
         except conversion.ConversionFailedError:  # As in upstream, the update succeeds without a change of ownership.
             _set_managed_fields(obj, owners)
 
-    def apply(self, writer: ManagerInfo, config: JsonObject, old: JsonObject | None, *, force: bool) -> JsonObject:
+    def apply(
+        self,
+        writer: ManagerInfo,
+        config: JsonObject,
+        old: JsonObject | None,
+        *,
+        force: bool,
+        is_unmanaged: bool = False,
+    ) -> JsonObject:
         """Merge an apply configuration into `old`, or into an empty object if `old` is None.
+
+        With `is_unmanaged`, the fields of `old` lose their managers first, so there can be no conflict.
 
         Returns:
             The merged object in the request's API version. The caller still has to decode it.
@@ -431,7 +453,9 @@ class FieldManager:
             if resource_type.custom is not None:  # Only the schema of a custom resource can change.
                 _validate_live_object(write.shape, resource_type.api_version, resource_type.kind, live)
         owners = self._decode_owners(resource_type, get_managed_fields(old))
-        if not owners:
+        if is_unmanaged:
+            owners = {}
+        elif not owners:
             owners = track_update(
                 replace(write, manager=BEFORE_FIRST_APPLY, subresource=""), {}, build_empty_object(resource_type), live
             )

@@ -14,7 +14,7 @@ from kube32_sim.apimachinery.meta import parse_revision
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.ids import ALPHABET, IdGenerator
 from kube32_sim.apimachinery.validation.meta import check_name
-from kube32_sim.apiserver.registry.interfaces import WriteRequest
+from kube32_sim.apiserver.registry.interfaces import WriteRequest, WriteRules
 from kube32_sim.storage.interface import Store
 
 MAX_NAME_ATTEMPTS = 8  # attempts to generate an unused name, as upstream
@@ -108,10 +108,12 @@ def prepare_upsert(request: WriteRequest, obj: JsonObject) -> JsonObject:
     return obj
 
 
-def check_update_preconditions(request: WriteRequest, metadata: JsonObject, old: JsonObject, patch: bool) -> None:
+def check_update_preconditions(
+    request: WriteRequest, metadata: JsonObject, old: JsonObject, *, patch: bool, rules: WriteRules
+) -> None:
     """Check the UID and resourceVersion of an update against the stored metadata in `old`.
 
-    The UID is not checked for patches, and the resourceVersion is not checked with `--strict`.
+    The UID is not checked for patches, and a strict request never needs a resourceVersion.
 
     Raises:
         ApiError: 409 on a mismatch, or 422 if a required resourceVersion is missing.
@@ -121,7 +123,7 @@ def check_update_preconditions(request: WriteRequest, metadata: JsonObject, old:
     uid = metadata.get("uid")
     if uid and uid != old.get("uid") and not patch:
         raise build_precondition_error(request, "UID", uid, old.get("uid", ""))
-    if request.strict:
+    if request.strict and (rules.ignores_stale_versions or not version):
         metadata["resourceVersion"] = old["resourceVersion"]
     elif (revision := parse_revision(version)) != 0:
         if str(revision) != old["resourceVersion"]:

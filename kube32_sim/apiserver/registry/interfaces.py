@@ -13,13 +13,16 @@ from kube32_sim.storage.objects import StoredObject
 
 
 class HttpRequest(Protocol):
-    """The parts of an HTTP request that say who sent it, and by which address."""
+    """The parts of an HTTP request that say who sent it, by which address, and for which node."""
 
     @property
     def remote(self) -> str | None: ...
 
     @property
     def headers(self) -> Mapping[str, str]: ...
+
+    @property
+    def query(self) -> Mapping[str, str]: ...
 
 
 class WriteRules(NamedTuple):
@@ -32,7 +35,11 @@ class WriteRules(NamedTuple):
         force_status_writes: A status report creates a revision even if it changes nothing.
         moves_evicted_pods: An eviction migrates a Wasm pod if it can, instead of deleting it.
         requeues_victims: A pod that the scheduler has marked as preempted is queued again instead of being removed.
-        without_finalizers: The resources whose deletion ignores finalizers and propagation policies.
+        drops_misplaced_status: A board's patch of a pod itself succeeds, although its status has no effect.
+        ignores_stale_versions: For a strict request, the last write wins.
+        without_finalizers: The resources whose deletion ignores finalizers.
+        without_propagation: The resources that are deleted in the background, whatever policy the request has.
+        manages_from_first_apply: For a strict request, no field of an object has a manager until it is first applied.
     """
 
     assumes_json: bool = False
@@ -41,7 +48,11 @@ class WriteRules(NamedTuple):
     force_status_writes: bool = False
     moves_evicted_pods: bool = False
     requeues_victims: bool = False
+    drops_misplaced_status: bool = False
+    ignores_stale_versions: bool = False
     without_finalizers: Container[GroupResource] = ()
+    without_propagation: Container[GroupResource] = ()
+    manages_from_first_apply: bool = False
 
 
 class WriteRequest(NamedTuple):
@@ -56,7 +67,7 @@ class WriteRequest(NamedTuple):
     manager: str = "kube32-sim"  # field manager to record in managedFields
     options: WriteOptions = DEFAULT_WRITE_OPTIONS  # as sent by the client, for admission
     with_status: bool = False  # an update of the main resource also stores the status
-    strict: bool = False  # `--strict` applies: the last write wins, and a board's capacity is enforced
+    strict: bool = False  # `--strict` applies: a board's rules for versions, fields and capacity are enforced
     size: int = 0  # bytes of input that the write processes; the steps of a large write are offloaded
     warn: Callable[[Sequence[str]], None] = lambda warnings: None  # receives all warnings, even if the write fails
     time: str = ""  # when a deferred write was due, in RFC 3339; managedFields records it instead of the current time

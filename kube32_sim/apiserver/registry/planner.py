@@ -41,13 +41,12 @@ class Planner:
         calls_webhooks = resource_type.converter is not None or self._dynamic_admission.may_call_webhook(
             resource_type, subresource, operation
         )
-        stores_object = operation != DELETE
-        is_expensive = stores_object and resource_type.strategy.has_expensive_validation
+        is_expensive = operation != DELETE and resource_type.strategy.has_expensive_validation
         return WritePlan(
             operation=operation,
             plugins=build_chain(resource_type, operation.lower(), subresource, self._config),
             subresource=subresource,
-            hooks=tuple(hook for hook in self._hooks if stores_object and hook.applies_to(resource_type)),
+            hooks=tuple(hook for hook in self._hooks if hook.applies_to(resource_type)),
             converter=resource_type.converter,
             has_dynamic_admission=has_dynamic_admission,
             calls_webhooks=calls_webhooks,

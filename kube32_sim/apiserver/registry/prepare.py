@@ -27,7 +27,8 @@ from kube32_sim.apiserver.registry import identity
 from kube32_sim.apiserver.registry.admission_loops import AdmissionLoopBreaker
 from kube32_sim.apiserver.registry.deletion import check_preconditions
 from kube32_sim.apiserver.registry.dynamic_admission import DynamicAdmission
-from kube32_sim.apiserver.registry.field_manager import FieldManager, ManagerInfo
+from kube32_sim.apiserver.registry.field_manager import FieldManager, ManagerInfo, keep_mark_of_apply
+from kube32_sim.apiserver.registry.interfaces import WriteRules
 from kube32_sim.apiserver.registry.reader import read_latest
 from kube32_sim.apiserver.registry.write import Write
 from kube32_sim.storage.interface import KeyNotFoundError, Store
@@ -45,6 +46,7 @@ class Preparer:
         ids: IdGenerator,
         fields: FieldManager,
         dynamic_admission: DynamicAdmission,
+        rules: WriteRules,
     ) -> None:
         self._table = table
         self._store = store
@@ -52,6 +54,7 @@ class Preparer:
         self._ids = ids
         self._fields = fields
         self._dynamic_admission = dynamic_admission
+        self._rules = rules
         self._loop_breaker = AdmissionLoopBreaker(store, clock)
 
     async def prepare(self, write: Write) -> None:
@@ -108,7 +111,7 @@ class Preparer:
             if is_patch:  # A body is checked before the current object is read.
                 identity.ensure_namespace_matches(request, metadata)
                 check_name(metadata, request.name)
-            identity.check_update_preconditions(request, metadata, old["metadata"], is_patch)
+            identity.check_update_preconditions(request, metadata, old["metadata"], patch=is_patch, rules=self._rules)
 
         strategy = request.resource_type.strategy
         if old is not None and request.subresource == "status" and _is_status_only_update(obj, old):
@@ -125,6 +128,8 @@ class Preparer:
                 self._fields.create(writer, obj)
             else:
                 self._fields.update(writer, obj, old)
+        if old is not None and self._rules.manages_from_first_apply:
+            keep_mark_of_apply(obj, old)
 
         write.plan.plugins.mutate(obj, old, write.context)
         if old is None and write.plan.plugins.mutators:  # LimitRange defaults can make a small pod very large.
@@ -191,6 +196,9 @@ class Preparer:
             admission = self._dynamic_admission.create_attempt(write)
             await admission.mutate()
             await admission.validate(request.name, None)
+        write.obj = {}  # An earlier attempt may have set it.
+        for hook in write.plan.hooks:
+            hook.prepare_deletion(write)
         if write.plan.converter is not None:
             write.converted = old
 

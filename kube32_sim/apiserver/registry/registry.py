@@ -32,7 +32,7 @@ from kube32_sim.apiserver.registry import identity
 from kube32_sim.apiserver.registry.commit import Committer
 from kube32_sim.apiserver.registry.deletion import default_to_background, is_finalized
 from kube32_sim.apiserver.registry.dynamic_admission import DynamicAdmission
-from kube32_sim.apiserver.registry.field_manager import FieldManager, ManagerInfo
+from kube32_sim.apiserver.registry.field_manager import FieldManager, ManagerInfo, was_applied
 from kube32_sim.apiserver.registry.interfaces import (
     ComputedResources,
     WriteObserver,
@@ -153,7 +153,13 @@ class Registry:
         ]
         self.planner = Planner(table, store, config, self.dynamic_admission, list(filter(None, hooks)))
         self._preparer = Preparer(
-            table=table, store=store, clock=clock, ids=ids, fields=self.fields, dynamic_admission=self.dynamic_admission
+            table=table,
+            store=store,
+            clock=clock,
+            ids=ids,
+            fields=self.fields,
+            dynamic_admission=self.dynamic_admission,
+            rules=rules,
         )
         self._committer = Committer(
             store=store,
@@ -233,7 +239,10 @@ class Registry:
         self._images.extract(request, configuration.value, modules)  # The manager must own the digest, not the payload.
 
         def merge(current: JsonObject | None) -> JsonObject:
-            merged = configuration.decode(self.fields.apply(writer, configuration.value, current, force=force))
+            is_unmanaged = request.strict and self.rules.manages_from_first_apply and not was_applied(current)
+            merged = configuration.decode(
+                self.fields.apply(writer, configuration.value, current, force=force, is_unmanaged=is_unmanaged)
+            )
             request.warn(configuration.warnings)
             return conversion.to_storage_version(request.resource_type, merged)
 
@@ -277,6 +286,8 @@ class Registry:
         if not admit and write.plan.may_suspend:
             write.plan = WritePlan(DELETE, write.plan.plugins)
         write.may_suspend = write.plan.may_suspend  # The object's size does not matter, because it is not processed.
+        if request.resource_type.group_resource in self.rules.without_propagation:
+            options = replace(options, propagation_policy="Background")
         write.delete_options = default_to_background(options) if self.rules.cascade_by_default else options
         try:
             return await self._execute(write)

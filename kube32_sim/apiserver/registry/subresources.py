@@ -108,7 +108,7 @@ async def put_scale(
         current: JsonObject = orjson.loads(orjson.dumps(shared))
         before = scale.to_scale(resource_type, current, scale.UNSET_REPLICAS)
         after = transform(scale.to_scale(resource_type, current, scale.UNSET_REPLICAS))
-        if request.strict:
+        if request.strict and registry.rules.ignores_stale_versions:
             after["metadata"].pop("resourceVersion", None)
         registry.fields.update_scale(writer, current, before, after)
         return scale.apply_scale(resource_type, current, after)

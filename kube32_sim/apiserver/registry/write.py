@@ -42,9 +42,10 @@ class SubresourceView(NamedTuple):
 
 
 class KindHook:
-    """Extra steps for the creates and updates of some kinds, such as allocating a Service's addresses.
+    """Extra steps for the writes of some kinds, such as allocating a Service's addresses.
 
-    Subclasses override the steps that they need. `prepare`, `reject` and `commit` may raise ApiError.
+    Subclasses override the steps that they need. `prepare`, `prepare_deletion`, `reject` and `commit` may raise
+    ApiError. A deletion has only the second.
 
     Attributes:
         resources: The types whose writes the hook takes part in, unless it overrides `applies_to`.
@@ -60,6 +61,9 @@ class KindHook:
 
     def prepare(self, write: Write) -> None:
         """Modify `write.obj` before defaulting and admission. This may run in a worker thread."""
+
+    def prepare_deletion(self, write: Write) -> None:
+        """Check the deletion of `write.old`. This may change `write.delete_options`, and may set `write.obj`."""
 
     def reject(self, write: Write) -> None:
         """Raise an error that takes precedence if the object is invalid, exceeds a quota or already exists.
@@ -128,7 +132,7 @@ class Write:
         may_suspend: The steps may call a webhook or run in a worker thread, so other writes can run in the meantime.
         current: The stored object on which an update or deletion is based.
         old: The content of `current`, in the requested version if there is a conversion webhook. None for a create.
-        obj: The new object.
+        obj: The new object. For a deletion, it is empty unless a hook replaces the state that is marked as deleted.
         converted: The object for the response, if there is a conversion webhook.
         stored: The object after the commit, or its last state if it was removed. None after a dry run.
     """

@@ -62,7 +62,7 @@ from kube32_sim.features.faults.named import build_rule
 from kube32_sim.features.faults.scenario import VERBS, Verb
 from kube32_sim.features.history.request_log import ClientRequest
 from kube32_sim.features.pacing.concurrent_code import has_concurrent_code
-from kube32_sim.features.strict import surface
+from kube32_sim.features.strict.served import get_served_api
 from kube32_sim.features.strict.warnings import list_ignored_field_warnings
 from kube32_sim.kubelet.runtime.exec_functions import ExecFunction
 from kube32_sim.kubelet.runtime.explain import list_local_program_hints
@@ -120,7 +120,8 @@ class ClusterOperations:
 
         Size limits are checked separately, by the registry.
         """
-        if self.engine.options.strict and (error := surface.check_write(verb, resource_type, body, subresource)):
+        served = get_served_api(self.engine.profile.firmware)
+        if self.engine.options.strict and (error := served.check_write(verb, resource_type, body, subresource)):
             raise error
 
     def _note_write(self, resource_type: ResourceType, namespace: str, name: object) -> None:

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from aiohttp import web
 
 from kube32_sim.apimachinery.group_resources import LEASES, NODES, PODS
-from kube32_sim.apimachinery.meta import find_condition, get_nested
+from kube32_sim.apimachinery.meta import find_condition, get_annotations, get_nested
 from kube32_sim.apimachinery.paths import Endpoint, RequestTarget
 from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.types import JsonObject
@@ -24,11 +24,13 @@ from kube32_sim.apis.core.node_state import (
     reports_free_resources,
 )
 from kube32_sim.apis.core.pod.state import is_finished
+from kube32_sim.apis.kube32 import FIRMWARE_VERSION
 from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext
 from kube32_sim.apiserver.endpoints.responses import build_warning_header
 from kube32_sim.apiserver.endpoints.verbs import READ_VERBS
 from kube32_sim.client.runtime.controller import Emit
 from kube32_sim.features.boards.external_faults import get_object_name, read_field
+from kube32_sim.options import FIRMWARES
 from kube32_sim.scheduler.kube32.model import compute_pod_request, index_amounts_by_name
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
@@ -36,10 +38,6 @@ from kube32_sim.storage.objects import Event, StoredObject
 log = logging.getLogger(__name__)
 
 REASON = "ConstantAllocatable"
-NEWER_FIRMWARE_MESSAGE = (
-    f"the annotation {MEMORY_FREE_ANNOTATION} shows that this board runs kube32 0.1 or later, but the server simulates "
-    "an earlier version, which fits more pods on a board; start the server with --firmware 0.1"
-)
 _MEMORY_FREE_KEY = MEMORY_FREE_ANNOTATION.encode()
 STALE_RENEWALS = 3  # A kubelet may renew its Lease before it reports the status that accounts for a new pod.
 
@@ -72,10 +70,11 @@ class OvercommitDetector:
         if event.type == "DELETED" or node.uid in self._newer_boards or _MEMORY_FREE_KEY not in node.raw:
             return
         if node.summarize(list_constant_resources):
+            message = _describe_newer_firmware(node.get_object())
             if not self._newer_boards:
-                log.warning("node %s: %s", node.name, NEWER_FIRMWARE_MESSAGE)
+                log.warning("node %s: %s", node.name, message)
             self._newer_boards.add(node.uid)
-            self._warn(node, "NewerFirmware", NEWER_FIRMWARE_MESSAGE)
+            self._warn(node, "NewerFirmware", message)
 
     def wrap(self, handler: HandlerFunc, endpoint: Endpoint, target: RequestTarget) -> HandlerFunc:
         """Wrap the handler of writes to Nodes and Leases. A simple script renews its Lease and reports nothing else."""
@@ -135,6 +134,15 @@ class OvercommitDetector:
 
     def _sum_requests(self, node: str, get_request: Callable[[JsonObject], int]) -> int:
         return sum(pod.summarize(get_request) for pod in self._store.list_by_field(PODS, "spec.nodeName", node))
+
+
+def _describe_newer_firmware(node: JsonObject) -> str:
+    release = ".".join(get_annotations(node).get(FIRMWARE_VERSION, "").split(".")[:2])
+    firmware = release if release in FIRMWARES else "0.1"
+    return (
+        f"the annotation {MEMORY_FREE_ANNOTATION} shows that this board runs kube32 0.1 or later, but the server "
+        f"simulates an earlier version, which fits more pods on a board; start the server with --firmware {firmware}"
+    )
 
 
 async def _reports_allocatable(context: RequestContext, node: JsonObject) -> bool:

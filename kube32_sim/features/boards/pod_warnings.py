@@ -95,7 +95,8 @@ class PodWarningHook(KindHook):
 
     def _check_volume_claims(self, spec: JsonObject) -> Iterator[str]:
         problem = describe_extra_volume_claims(spec.get("volumes") or [])
-        if problem and not self._has_only_linux_nodes():
+        # A firmware that refuses such a pod has another warning.
+        if problem and not self._firmware.api.refuses_unsupported_fields and not self._has_only_linux_nodes():
             yield (
                 f"a board fails this pod with {CAPABILITY_FAILURE}: {problem}; keep one claim in spec.volumes"
                 + self._suggest_linux(spec)
@@ -201,10 +202,11 @@ class PodWarningHook(KindHook):
                 imports.update(interface.imports)
                 lacks_entry_point |= set(interface.exports).isdisjoint(modules.ENTRY_POINTS)
         image = modules.get_image(pod)
-        if unreleased := [name for name in modules.UNRELEASED_FUNCTIONS if f"env.{name}" in imports]:
+        unreleased = [name for name in modules.UNRELEASED_FUNCTIONS if f"env.{name}" in imports]
+        if unreleased and not self._firmware.api.has_display_functions:
             yield (
                 f"image {image}: the module imports {', '.join(unreleased)}, which kube32 0.1.0 does not provide; "
-                "avoid unreleased host functions, or build the firmware from kube32's newest source"
+                "avoid these host functions, or upgrade the boards to kube32 0.2"
             )
         if lacks_entry_point and write.request.resource_type.group_resource == JOBS:
             yield (

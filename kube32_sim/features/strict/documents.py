@@ -13,22 +13,25 @@ from kube32_sim.apis import sim
 from kube32_sim.apiserver.endpoints.discovery import build_version_info
 from kube32_sim.apiserver.endpoints.non_resource import NonResourceHandler
 from kube32_sim.apiserver.endpoints.responses import NonResourceResponse
-from kube32_sim.features.strict.surface import SERVED_RESOURCES
+from kube32_sim.features.strict.served import ServedApi, get_served_api
+from kube32_sim.options import Firmware
 from kube32_sim.version import KUBE32_VERSION
 
 
 class Kube32DocumentHandler(NonResourceHandler):
     """Handler for version, discovery and OpenAPI requests. It advertises only kube32's API and `sim.kube32.io`."""
 
-    def __init__(self, table: ResourceTable) -> None:
+    def __init__(self, table: ResourceTable, firmware: Firmware) -> None:
         # `handle` leaves metrics and health checks to the server's main handler, so these callbacks are never called.
-        super().__init__(ResourceTable(_iter_served_types(table)), metrics=lambda: "", ready=lambda: False)
+        served_types = ResourceTable(_iter_served_types(table, get_served_api(firmware)))
+        super().__init__(served_types, metrics=lambda: "", ready=lambda: False)
+        self._firmware = firmware
 
     def handle(self, info: RequestInfo, query: Query, accept: str, if_none_match: str) -> NonResourceResponse | None:
         if info.kind == "discovery" or (info.kind == "openapi" and info.rest == f"v3/apis/{sim.API_VERSION}"):
             return super().handle(info, query, accept, if_none_match)
         if info.kind == "version":
-            return NonResourceResponse(orjson.dumps(_build_version()))
+            return NonResourceResponse(orjson.dumps(_build_version(self._firmware)))
         if info.kind == "openapi":
             return NonResourceResponse(orjson.dumps(self._build_openapi(info.rest)))
         return None
@@ -54,20 +57,23 @@ class Kube32DocumentHandler(NonResourceHandler):
         return {"openapi": "3.0.0", "info": info, "paths": operations, "components": {"schemas": {}}}
 
 
-def _iter_served_types(table: ResourceTable) -> Iterator[ResourceType]:
+def _iter_served_types(table: ResourceTable, api: ServedApi) -> Iterator[ResourceType]:
     for entry in table:
         if entry.group == sim.GROUP:
             yield entry
-        elif served := SERVED_RESOURCES.get((entry.group, entry.plural)):
+        elif served := api.find(entry.group, entry.version, entry.plural):
             verbs = tuple(verb for verb in entry.verbs if verb in served.verbs)
             subresources = tuple(sub for sub in entry.subresources if sub.name in served.subresources)
             yield replace(entry, verbs=verbs, subresources=subresources)
 
 
-def _build_version() -> JsonObject:
+def _build_version(firmware: Firmware) -> JsonObject:
     info = {name: value for name, value in build_version_info().items() if not name.endswith(("Major", "Minor"))}
     minor = KUBE32_VERSION.split(".")[1]
-    return info | {"minor": minor, "gitVersion": KUBE32_VERSION, "goVersion": "", "platform": "freertos/xtensa"}
+    info |= {"minor": minor, "gitVersion": KUBE32_VERSION, "goVersion": "", "platform": "freertos/xtensa"}
+    if firmware.api.reports_release:
+        info["kube32Version"] = firmware.version
+    return info
 
 
 def _build_patch_operation(entry: ResourceType) -> JsonObject:

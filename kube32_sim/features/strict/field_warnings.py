@@ -5,9 +5,10 @@
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
+from functools import cache
 from typing import NamedTuple
 
-from kube32_sim.apimachinery.group_resources import DAEMONSETS, JOBS, NODES, PODS
+from kube32_sim.apimachinery.group_resources import DAEMONSETS, JOBS, NODES, PODS, REPLICA_SETS
 from kube32_sim.apimachinery.meta import get_labels, get_name, get_nested
 from kube32_sim.apimachinery.output.terminal import format_names
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
@@ -17,13 +18,35 @@ from kube32_sim.apiserver.admission.plugins.pod_security import POD_TEMPLATE_PAT
 from kube32_sim.apiserver.registry.write import KindHook, Write
 from kube32_sim.features.boards.hints import get_linux_option, uses_hardware
 from kube32_sim.features.boards.pod_warnings import has_workload_owner
-from kube32_sim.features.strict.fields import FIELDS, POD_SPEC, When, find_fields, select_fields
+from kube32_sim.features.strict.fields import (
+    POD_SPEC,
+    Table,
+    When,
+    find_fields,
+    get_fields,
+    resolve_fields,
+    select_fields,
+)
+from kube32_sim.options import Firmware
 from kube32_sim.storage.interface import Store
 
 MAX_NAMED_FIELDS = 10  # in one warning
 
-_POD_FIELDS = select_fields(POD_SPEC, When.ALWAYS, When.WITH_MODULE)
-_OBJECT_FIELDS = {resource: select_fields(table, When.ALWAYS, When.WITH_STRICT) for resource, table in FIELDS.items()}
+
+class _WarnedFields(NamedTuple):
+    """The parts of a firmware's table that this module warns about."""
+
+    of_pod_spec: Table
+    of_objects: Mapping[GroupResource, Table]
+
+
+@cache
+def _select_warned_fields(firmware: Firmware) -> _WarnedFields:
+    tables = get_fields(firmware)
+    return _WarnedFields(
+        select_fields(resolve_fields(POD_SPEC, firmware), When.ALWAYS, When.WITH_MODULE),
+        {resource: select_fields(table, When.ALWAYS, When.WITH_STRICT) for resource, table in tables.items()},
+    )
 
 
 class FieldWarningHook(KindHook):
@@ -33,11 +56,10 @@ class FieldWarningHook(KindHook):
     scheduler, or is None if none runs.
     """
 
-    resources = FIELDS.keys()
-
-    def __init__(self, store: Store, *, scheduler: str | None) -> None:
-        self._check = FieldCheck(store, strict=False, scheduler=scheduler)
-        self._strict_check = FieldCheck(store, strict=True, scheduler=scheduler)
+    def __init__(self, store: Store, firmware: Firmware, *, scheduler: str | None) -> None:
+        self.resources = get_fields(firmware).keys()
+        self._check = FieldCheck(store, firmware, strict=False, scheduler=scheduler)
+        self._strict_check = self._check._replace(strict=True)
 
     def prepare(self, write: Write) -> None:
         pod = _get_pod(write.request.resource_type.group_resource, write.obj)
@@ -46,7 +68,8 @@ class FieldWarningHook(KindHook):
 
     async def commit(self, write: Write) -> None:
         resource = write.request.resource_type.group_resource
-        if write.request.subresource or (resource == PODS and has_workload_owner(write.obj)):
+        is_made_by_controller = resource in (PODS, REPLICA_SETS, JOBS) and has_workload_owner(write.obj)
+        if write.request.subresource or is_made_by_controller:
             return
         check = self._strict_check if write.request.strict else self._check
         messages = check.describe_fields(resource, write.obj, scheduling_group=write.scheduling_group)
@@ -66,6 +89,7 @@ class FieldCheck(NamedTuple):
     """
 
     nodes: Store | Sequence[JsonObject]
+    firmware: Firmware
     strict: bool
     scheduler: str | None
 
@@ -80,7 +104,7 @@ class FieldCheck(NamedTuple):
             return self._describe_pod_fields(resource, pod, scheduling_group)
         return {
             path: f"{field.effect}; {field.remedy}"
-            for path, field in find_fields(obj, _OBJECT_FIELDS[resource])
+            for path, field in find_fields(obj, _select_warned_fields(self.firmware).of_objects[resource])
             if field.when is When.ALWAYS or self.strict
         }
 
@@ -91,7 +115,7 @@ class FieldCheck(NamedTuple):
         if len(spec["containers"]) > 1:  # A board runs only the first container, but grants the hardware of all.
             first, *others = spec["containers"]
             spec["containers"] = [first, *({key: other.get(key) for key in ("name", "resources")} for other in others)]
-        found = find_fields(spec, _POD_FIELDS)
+        found = find_fields(spec, _select_warned_fields(self.firmware).of_pod_spec)
         if not found:
             return {}
         runs_module = self._runs_module(pod)
@@ -102,7 +126,7 @@ class FieldCheck(NamedTuple):
         if not found or not self._is_meant_for_board(spec, needs_board=needs_board):
             return {}
         alternative = "" if needs_board else f", or use {get_linux_option(self.scheduler)} for Linux nodes"
-        prefix = "spec." if resource == PODS else "spec.template.spec."
+        prefix = ".".join((*POD_TEMPLATE_PATHS.get(resource, ()), "spec."))
         return {prefix + path: f"{field.effect}; {field.remedy}{alternative}" for path, field in found}
 
     def _runs_module(self, pod: JsonObject) -> bool:
@@ -126,17 +150,22 @@ class FieldCheck(NamedTuple):
 
 def format_warnings(messages: Mapping[str, str]) -> list[str]:
     """Return one warning for each distinct message, which names all the paths that have it."""
+    return [f"{format_names(paths, MAX_NAMED_FIELDS)}: {message}" for message, paths in group_paths(messages).items()]
+
+
+def group_paths(messages: Mapping[str, str]) -> Mapping[str, list[str]]:
+    """Return the paths that have each message, given the message of each path."""
     paths = defaultdict(list)
     for path, message in messages.items():
         paths[message].append(path)
-    return [f"{format_names(names, MAX_NAMED_FIELDS)}: {message}" for message, names in paths.items()]
+    return paths
 
 
 def _get_pod(resource: GroupResource, obj: JsonObject) -> JsonObject | None:
     """Return a Pod itself, or a workload's pod template. Other kinds have none."""
     if resource == PODS:
         return obj
-    return get_nested(obj, "spec.template") if resource in POD_TEMPLATE_PATHS else None
+    return get_nested(obj, ".".join(POD_TEMPLATE_PATHS[resource])) if resource in POD_TEMPLATE_PATHS else None
 
 
 class _Node(NamedTuple):

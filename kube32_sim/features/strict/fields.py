@@ -9,29 +9,41 @@ A test fails if `FIELDS` and the schema differ. To classify a new field, add a l
 - `IGNORED`, if kube32 does not, and a pod that loses it still does its job. The reference then lists it.
 - A `Field` with a remedy, if its author would be surprised. Choose the narrowest `When` that covers the surprise.
 
+The table describes the baseline. If a later firmware treats a field differently, say so with `until` and the fact of
+the firmware that decides it. `get_fields` returns the table for one firmware.
+
 An entry stands for everything below it, unless it is a table of its own. The table of a list describes its items.
 `metadata` and `status` are not covered.
 """
 
 from collections.abc import Callable, Mapping
 from enum import Enum, auto
+from functools import cache
 from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery.group_resources import (
     CONFIG_MAPS,
+    CRON_JOBS,
     DAEMONSETS,
     DEPLOYMENTS,
     INGRESSES,
     JOBS,
     NETWORK_POLICIES,
     PODS,
+    REPLICA_SETS,
     SECRETS,
     SERVICES,
+    STATEFUL_SETS,
 )
 from kube32_sim.apimachinery.leniency import BOARD_DOMAINS, SD_SOURCE
 from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.kubelet.board.firewall import is_misspelled_resource
+from kube32_sim.options import Firmware
+
+DEVICE_DOMAIN = "hardware.kube32.io/"
+
+type Fact = Callable[[Firmware], bool]
 
 
 class When(Enum):
@@ -54,6 +66,7 @@ class Field(NamedTuple):
         default: The server's default, if it is not harmless. A client that only sends it back is not warned.
         find: Replaces the test for `harmless`. Given the field's parent, it returns the paths to name, relative to it.
         other_warning: When code that does not read this table warns about the field. Only the reference shows this.
+        successor: A fact, and the entry that replaces this one for a firmware of which it is true.
     """
 
     effect: str
@@ -63,6 +76,11 @@ class Field(NamedTuple):
     default: object = None
     find: Callable[[JsonObject], list[str]] | None = None
     other_warning: str = ""
+    successor: tuple[Fact, Field] | None = None
+
+    def until(self, fact: Fact, then: Field | None = None) -> Field:
+        """Return this entry for the firmwares that lack `fact`. The others have `then`, or else read the field."""
+        return self._replace(successor=(fact, then or READ))
 
     def unless(self, value: object) -> Field:
         """Return this entry with one more harmless value."""
@@ -75,19 +93,23 @@ class Field(NamedTuple):
 type Table = Mapping[str, Field | Table]
 
 
-def _find_unrequested_hardware(resources: JsonObject) -> list[str]:
+def find_unrequested_hardware(resources: JsonObject) -> list[str]:
     """Return the limits on a board's hardware that are missing from a container's requests, if it has any."""
     paths = []
     for name, amount in resources["limits"].items():
         # A misspelled resource has a warning of its own.
         if name.startswith(BOARD_DOMAINS) and parse_amount(amount) > 0 and not is_misspelled_resource(name):
-            requested = set(map(_resolve_alias, resources.get("requests") or ()))
-            if requested and _resolve_alias(name) not in requested:
+            requested = set(map(resolve_alias, resources.get("requests") or ()))
+            if requested and resolve_alias(name) not in requested:
                 paths.append(f"limits[{name}]")
     return paths
 
 
-def _resolve_alias(resource: str) -> str:
+def _find_unrequested_devices(resources: JsonObject) -> list[str]:
+    return [path for path in find_unrequested_hardware(resources) if DEVICE_DOMAIN in path]
+
+
+def resolve_alias(resource: str) -> str:
     return resource.replace("esp.io/", "esp32.io/", 1)
 
 
@@ -101,17 +123,52 @@ def _find_denied_ingress(spec: JsonObject) -> list[str]:
     return ["ingress"] if "Ingress" in spec.get("policyTypes", ()) and not allows_all else []
 
 
+def _honors_constraints(firmware: Firmware) -> bool:
+    return firmware.scheduling.honors_constraints
+
+
+def _has_workloads(firmware: Firmware) -> bool:
+    return firmware.traits.has_upstream_workloads
+
+
+def _refuses_fields(firmware: Firmware) -> bool:
+    return firmware.api.refuses_unsupported_fields
+
+
+def _has_claims(firmware: Firmware) -> bool:
+    return firmware.scheduling.binds_local_claims
+
+
+def _runs_probes(firmware: Firmware) -> bool:
+    return firmware.traits.has_upstream_workloads
+
+
+def _sets_host_names(firmware: Firmware) -> bool:
+    return firmware.api.sets_host_names
+
+
+def _reads_grace_period(firmware: Firmware) -> bool:
+    return firmware.grace_period is None
+
+
 READ = Field("read")
 IGNORED = Field("ignored")
 _SCHEDULING = Field("ignored by the scheduler and the controllers", When.IN_REQUEST)
-AVAILABILITY = Field("decides only the Available condition, and not how pods are replaced", When.IN_REQUEST)
+_PLACEMENT = _SCHEDULING.until(_honors_constraints)
+_ROLLOUT = _SCHEDULING.until(_has_workloads)
+_SELECTOR = IGNORED.until(_has_workloads)
+AVAILABILITY = Field("decides only the Available condition, and not how pods are replaced", When.IN_REQUEST).until(
+    _has_workloads
+)
+_REFUSED = Field("refused", other_warning="see `refusals.py`")
+_JOB_POLICY = _SCHEDULING.until(_refuses_fields, _REFUSED)
 
 _SKIPPED_VOLUME = Field(
     "a real board skips every volume but a claim, so the pod starts without these files",
     When.ALWAYS,
     "pass settings in env or envFrom, or keep files in a persistentVolumeClaim volume",
     harmless=(),  # `emptyDir: {}` is a complete volume source.
-)
+).until(_refuses_fields, _REFUSED._replace(effect="ignored, but a mount of it is refused"))
 _REFUSED_SOURCE = Field(
     "a real board never starts this pod, which stays Pending with CreateContainerConfigError",
     When.ALWAYS,
@@ -121,7 +178,7 @@ _LIMITS = Field(
     "a real board does not grant hardware that is only in the limits of a container that has requests",
     When.ALWAYS,
     "add it to resources.requests",
-    find=_find_unrequested_hardware,
+    find=find_unrequested_hardware,
 )
 _TLS = Field(
     "a real board serves an Ingress only over plain HTTP", When.ALWAYS, "terminate TLS in a proxy in front of it"
@@ -134,7 +191,9 @@ _INGRESS_RULES = Field(
 )
 
 _ARGUMENTS = Field("a board starts a module without arguments", When.WITH_MODULE, "pass settings in env or envFrom")
-_PROBE = Field("a board runs no probes, so a started pod is Ready", When.WITH_MODULE, "remove the probe")
+_PROBE = Field("a board runs no probes, so a started pod is Ready", When.WITH_MODULE, "remove the probe").until(
+    _runs_probes
+)
 _HOOKS = Field("a board runs no hooks", When.WITH_MODULE, "do that work in the module")
 _RESTARTS = Field("a board restarts a container only by its pod's policy", When.WITH_MODULE, "set that policy instead")
 _DEADLINE = Field("a board does not stop a pod at its deadline", When.WITH_MODULE, "let the module exit by itself")
@@ -143,12 +202,12 @@ _NAME_LOOKUP = Field(
     When.WITH_MODULE,
     "call a Service or an IP address",
 )
+_UNUSED_BY_MODULE = Field("a board ignores this field", When.WITH_MODULE, "remove it")
 _HOST_NAME = Field("a board gives a pod no host name", When.WITH_MODULE, "pass a name in env")
 _MOUNT_OPTION = Field(
     "a board ignores volume mounts", When.WITH_MODULE, "remove the field, and open a claim's files by relative paths"
 )
 _READ_ONLY_CLAIM = Field("a board always lets a module write to its claim", When.WITH_MODULE, "remove the field")
-_UNUSED_BY_MODULE = Field("a board ignores this field", When.WITH_MODULE, "remove it")
 
 _IMMUTABLE = Field("kube32 still accepts changes to this object", When.WITH_STRICT, "leave the field out").unless(False)
 _BINARY_DATA = Field("no pod on a board can read these values", When.WITH_STRICT, "put them in data, as text")
@@ -189,7 +248,7 @@ _VOLUME: Table = {
     SD_SOURCE: READ,
     "name": READ,
     "nfs": _SKIPPED_VOLUME,
-    "persistentVolumeClaim": {"claimName": READ, "readOnly": _READ_ONLY_CLAIM.unless(False)},
+    "persistentVolumeClaim": {"claimName": READ, "readOnly": _READ_ONLY_CLAIM.unless(False).until(_has_claims)},
     "photonPersistentDisk": _SKIPPED_VOLUME,
     "portworxVolume": _SKIPPED_VOLUME,
     "projected": _SKIPPED_VOLUME,
@@ -224,7 +283,11 @@ _CONTAINER: Table = {
     "ports": {"containerPort": READ, "hostIP": IGNORED, "hostPort": IGNORED, "name": READ, "protocol": IGNORED},
     "readinessProbe": _PROBE,
     "resizePolicy": IGNORED,
-    "resources": {"claims": IGNORED, "limits": _LIMITS, "requests": READ},
+    "resources": {
+        "claims": IGNORED,
+        "limits": _LIMITS.until(_refuses_fields, _LIMITS._replace(find=_find_unrequested_devices)),
+        "requests": READ,
+    },
     "restartPolicy": _RESTARTS,
     "restartPolicyRules": _RESTARTS,
     "securityContext": {
@@ -249,20 +312,20 @@ _CONTAINER: Table = {
     "tty": IGNORED,
     "volumeDevices": _UNUSED_BY_MODULE,
     "volumeMounts": {
-        "mountPath": IGNORED,
-        "mountPropagation": IGNORED,
-        "name": IGNORED,
-        "readOnly": _MOUNT_OPTION.unless(False),
-        "recursiveReadOnly": IGNORED,
-        "subPath": _MOUNT_OPTION,
-        "subPathExpr": _MOUNT_OPTION,
+        "mountPath": IGNORED.until(_has_claims),
+        "mountPropagation": IGNORED.until(_refuses_fields, _REFUSED),
+        "name": IGNORED.until(_has_claims),
+        "readOnly": _MOUNT_OPTION.unless(False).until(_has_claims),
+        "recursiveReadOnly": IGNORED.until(_refuses_fields, _REFUSED),
+        "subPath": _MOUNT_OPTION.until(_refuses_fields, _REFUSED),
+        "subPathExpr": _MOUNT_OPTION.until(_refuses_fields, _REFUSED),
     },
     "workingDir": _UNUSED_BY_MODULE,
 }
 
 POD_SPEC: Table = {
     "activeDeadlineSeconds": _DEADLINE,
-    "affinity": _SCHEDULING,
+    "affinity": _PLACEMENT,
     "automountServiceAccountToken": Field("a board gives no pod a token"),
     "containers": _CONTAINER,
     "dnsConfig": _NAME_LOOKUP,
@@ -276,8 +339,8 @@ POD_SPEC: Table = {
     "hostNetwork": IGNORED,
     "hostPID": IGNORED,
     "hostUsers": IGNORED,
-    "hostname": _HOST_NAME,
-    "hostnameOverride": _HOST_NAME,
+    "hostname": _HOST_NAME.until(_sets_host_names),
+    "hostnameOverride": _HOST_NAME.until(_sets_host_names, _UNUSED_BY_MODULE),
     "imagePullSecrets": IGNORED,
     "initContainers": _SCHEDULING,
     "nodeName": READ,
@@ -298,25 +361,25 @@ POD_SPEC: Table = {
     "securityContext": IGNORED,
     "serviceAccount": IGNORED,
     "serviceAccountName": Field("read only by a fieldRef"),
-    "setHostnameAsFQDN": _HOST_NAME.unless(False),
+    "setHostnameAsFQDN": _HOST_NAME.unless(False).until(_sets_host_names, _UNUSED_BY_MODULE.unless(False)),
     "shareProcessNamespace": IGNORED,
-    "subdomain": _HOST_NAME,
-    "terminationGracePeriodSeconds": IGNORED,
-    "tolerations": Field("read only for the unreachable taint"),
-    "topologySpreadConstraints": _SCHEDULING,
+    "subdomain": _HOST_NAME.until(_sets_host_names),
+    "terminationGracePeriodSeconds": IGNORED.until(_reads_grace_period),
+    "tolerations": Field("read only for the unreachable taint").until(_honors_constraints),
+    "topologySpreadConstraints": _PLACEMENT,
     "volumes": _VOLUME,
 }
 
 _DEPLOYMENT_SPEC: Table = {
-    "minReadySeconds": _SCHEDULING.unless(0),
-    "paused": _SCHEDULING.unless(False),
-    "progressDeadlineSeconds": _SCHEDULING.with_default(600),
+    "minReadySeconds": _ROLLOUT.unless(0),
+    "paused": _ROLLOUT.unless(False),
+    "progressDeadlineSeconds": _ROLLOUT.with_default(600),
     "replicas": _READ_WITHOUT_DEFAULT,
-    "revisionHistoryLimit": _SCHEDULING.with_default(10),
-    "selector": IGNORED,
+    "revisionHistoryLimit": _ROLLOUT.with_default(10),
+    "selector": _SELECTOR,
     "strategy": {
         "rollingUpdate": {
-            "maxSurge": _SCHEDULING.unless(0).with_default("25%"),
+            "maxSurge": _ROLLOUT.unless(0).with_default("25%"),
             "maxUnavailable": AVAILABILITY.with_default("25%"),
         },
         "type": AVAILABILITY.unless("RollingUpdate"),
@@ -325,33 +388,57 @@ _DEPLOYMENT_SPEC: Table = {
 }
 
 _DAEMONSET_SPEC: Table = {
-    "minReadySeconds": _SCHEDULING.unless(0),
-    "revisionHistoryLimit": _SCHEDULING.with_default(10),
-    "selector": IGNORED,
-    "template": {"spec": {**POD_SPEC, "nodeName": _SCHEDULING}},
+    "minReadySeconds": _ROLLOUT.unless(0),
+    "revisionHistoryLimit": _ROLLOUT.with_default(10),
+    "selector": _SELECTOR,
+    "template": {"spec": {**POD_SPEC, "nodeName": _ROLLOUT}},
     "updateStrategy": {
-        "rollingUpdate": {"maxSurge": _SCHEDULING.unless(0), "maxUnavailable": READ},
-        "type": _READ_WITHOUT_DEFAULT,
+        "rollingUpdate": {"maxSurge": _ROLLOUT.unless(0), "maxUnavailable": READ},
+        "type": _READ_WITHOUT_DEFAULT.until(_has_workloads),
     },
 }
 
 _JOB_SPEC: Table = {
-    "activeDeadlineSeconds": _SCHEDULING,
+    "activeDeadlineSeconds": _ROLLOUT,
     "backoffLimit": READ,
-    "backoffLimitPerIndex": _SCHEDULING,
-    "completionMode": _SCHEDULING.unless("NonIndexed"),
+    "backoffLimitPerIndex": _ROLLOUT,
+    "completionMode": _ROLLOUT.unless("NonIndexed"),
     "completions": READ,
-    "managedBy": _SCHEDULING,
-    "manualSelector": IGNORED,
-    "maxFailedIndexes": _SCHEDULING,
+    "managedBy": _JOB_POLICY,
+    "manualSelector": IGNORED.until(_refuses_fields, _REFUSED),
+    "maxFailedIndexes": _ROLLOUT,
     "parallelism": READ,
-    "podFailurePolicy": _SCHEDULING,
-    "podReplacementPolicy": _SCHEDULING.with_default("TerminatingOrFailed"),
-    "selector": IGNORED,
-    "successPolicy": _SCHEDULING,
-    "suspend": _SCHEDULING.unless(False),
+    "podFailurePolicy": _JOB_POLICY,
+    "podReplacementPolicy": _JOB_POLICY.with_default("TerminatingOrFailed"),
+    "selector": _SELECTOR,
+    "successPolicy": _JOB_POLICY,
+    "suspend": _ROLLOUT.unless(False),
     "template": {"spec": {**POD_SPEC, "nodeName": _SCHEDULING}},
-    "ttlSecondsAfterFinished": _SCHEDULING,
+    "ttlSecondsAfterFinished": _ROLLOUT,
+}
+
+_REPLICA_SET_SPEC: Table = {"minReadySeconds": READ, "replicas": READ, "selector": READ, "template": {"spec": POD_SPEC}}
+
+_STATEFUL_SET_SPEC: Table = {
+    **_REPLICA_SET_SPEC,
+    "ordinals": READ,
+    "persistentVolumeClaimRetentionPolicy": _REFUSED,
+    "podManagementPolicy": READ,
+    "revisionHistoryLimit": READ,
+    "serviceName": READ,
+    "updateStrategy": READ,
+    "volumeClaimTemplates": READ,
+}
+
+_CRON_JOB_SPEC: Table = {
+    "concurrencyPolicy": READ,
+    "failedJobsHistoryLimit": READ,
+    "jobTemplate": {"spec": _JOB_SPEC},
+    "schedule": READ,
+    "startingDeadlineSeconds": READ,
+    "successfulJobsHistoryLimit": READ,
+    "suspend": READ,
+    "timeZone": READ,
 }
 
 _SERVICE_SPEC: Table = {
@@ -406,6 +493,34 @@ FIELDS: Mapping[GroupResource, Table] = {
         "spec": {"egress": READ, "ingress": _INGRESS_RULES, "podSelector": READ, "policyTypes": _INGRESS_RULES}
     },
 }
+
+_WORKLOAD_FIELDS: Mapping[GroupResource, Table] = {
+    REPLICA_SETS: {"spec": _REPLICA_SET_SPEC},
+    STATEFUL_SETS: {"spec": _STATEFUL_SET_SPEC},
+    CRON_JOBS: {"spec": _CRON_JOB_SPEC},
+}
+
+
+@cache
+def get_fields(firmware: Firmware) -> Mapping[GroupResource, Table]:
+    """Return the table of each kind that has one, as it applies to a firmware."""
+    tables = {**FIELDS, **_WORKLOAD_FIELDS} if _has_workloads(firmware) else FIELDS
+    return {resource: resolve_fields(table, firmware) for resource, table in tables.items()}
+
+
+def resolve_fields(table: Table, firmware: Firmware) -> Table:
+    """Return a table in which each entry is replaced by its successor, if that applies to the firmware."""
+    return {
+        name: _resolve_entry(entry, firmware) if isinstance(entry, Field) else resolve_fields(entry, firmware)
+        for name, entry in table.items()
+    }
+
+
+def _resolve_entry(entry: Field, firmware: Firmware) -> Field:
+    if entry.successor is None:
+        return entry
+    fact, successor = entry.successor
+    return _resolve_entry(successor, firmware) if fact(firmware) else entry
 
 
 def select_fields(table: Table, *times: When) -> Table:

@@ -11,7 +11,9 @@ from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestC
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.features.strict import surface
 from kube32_sim.features.strict.documents import Kube32DocumentHandler
+from kube32_sim.features.strict.served import get_served_api
 from kube32_sim.features.strict.watches import StreamLimiter
+from kube32_sim.options import Firmware
 
 
 class StrictFilter:
@@ -20,10 +22,11 @@ class StrictFilter:
     `documents` serves the health and metrics endpoints, and the non-resource requests that are exempt from the filter.
     """
 
-    def __init__(self, registry: Registry, documents: NonResourceHandler) -> None:
+    def __init__(self, registry: Registry, documents: NonResourceHandler, firmware: Firmware) -> None:
+        self._served = get_served_api(firmware)
         self._full_documents = documents
-        self._documents = Kube32DocumentHandler(registry.table)
-        self._streams = StreamLimiter(registry.store)
+        self._documents = Kube32DocumentHandler(registry.table, firmware)
+        self._streams = StreamLimiter(registry.store, firmware)
         self._deferred_writes = registry.clock.deferred_writes
 
     def check(self, request: web.BaseRequest, info: RequestInfo, user: User) -> None:
@@ -37,7 +40,7 @@ class StrictFilter:
             raise errors.path_not_found()
         if info.kind == "discovery" and request.method not in ("GET", "HEAD"):
             raise errors.method_not_allowed()
-        if info.kind == "resource" and (error := surface.check_route(request, info)):
+        if info.kind == "resource" and (error := self._served.check_route(request, info)):
             raise error
 
     def select_documents(self, request: web.BaseRequest, info: RequestInfo) -> NonResourceHandler:
@@ -61,7 +64,7 @@ class StrictFilter:
         if surface.has_object_body(context):
             data = await read_body(context.request)
             # The size of a chunked body is known only now.
-            if error := surface.check_body_size(len(data)) or surface.check_body(
+            if error := surface.check_body_size(len(data)) or self._served.check_body(
                 info, surface.parse_body(context, data)
             ):
                 raise error

@@ -1,21 +1,24 @@
 """Find the scheduling and rollout settings in a request body that have no effect on kube32."""
 
 from collections.abc import Iterator, Mapping
+from functools import cache
 from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery.group_resources import NODES
 from kube32_sim.apimachinery.meta import get_nested, list_or_empty
 from kube32_sim.apimachinery.types import GroupResource
-from kube32_sim.features.strict.fields import AVAILABILITY, FIELDS, Table, When, find_fields, select_fields
+from kube32_sim.features.strict.fields import (
+    AVAILABILITY,
+    Table,
+    When,
+    find_fields,
+    get_fields,
+    select_fields,
+)
+from kube32_sim.options import BASELINE, Firmware
 from kube32_sim.scheduler.algorithms import load_algorithm
 from kube32_sim.scheduler.cache import SchedulerCache
 from kube32_sim.scheduler.interface import SchedulingAlgorithm
-
-IGNORED_FIELDS: Mapping[GroupResource, Table] = {
-    NODES: {},  # A Node's taints and quantities are checked by their values.
-    **{resource: fields for resource, table in FIELDS.items() if (fields := select_fields(table, When.IN_REQUEST))},
-}
-"""The scheduling and rollout fields that kube32 ignores, for each resource that has any."""
 
 _COUNTED_RESOURCES = ("memory", "esp32.io/", "esp.io/")
 _MAX_LISTED = 5
@@ -30,6 +33,7 @@ class WarningRules(NamedTuple):
     """
 
     scheduler: type[SchedulingAlgorithm]
+    firmware: Firmware = BASELINE
     strict: bool = False
     cache: SchedulerCache | None = None
     checks_quantities: bool = True
@@ -47,6 +51,14 @@ class Differences(NamedTuple):
     messages: list[str]
     is_ignored_here: bool = False
     needs_kestrel: bool = False
+
+
+@cache
+def get_ignored_fields(firmware: Firmware) -> Mapping[GroupResource, Table]:
+    """Return the scheduling and rollout fields that a firmware ignores, for each resource that has any."""
+    tables = {resource: select_fields(table, When.IN_REQUEST) for resource, table in get_fields(firmware).items()}
+    # A Node's taints and quantities are checked by their values.
+    return {NODES: {}, **{resource: table for resource, table in tables.items() if table}}
 
 
 def describe_ignored_fields(group_resource: GroupResource, body: Any, rules: WarningRules) -> Differences:
@@ -68,18 +80,21 @@ def _find_differences(group_resource: GroupResource, body: Any, rules: WarningRu
     availability: list[str] = []  # the paths that only a rollout ignores
     numbers: list[str] = []
     expects_eviction = False
+    firmware = rules.firmware
+    table = get_ignored_fields(firmware)[group_resource]
     for obj in map(_expand_operation, body) if isinstance(body, list) else (body,):
         # A body with a UID was read from the server, which has filled in the defaults.
         skip_defaults = bool(get_nested(obj, "metadata.uid")) or not rules.checks_defaults
-        for path, field in find_fields(obj, IGNORED_FIELDS[group_resource], skip_defaults=skip_defaults):
+        for path, field in find_fields(obj, table, skip_defaults=skip_defaults):
             fields.append((path, path.rpartition(".")[2] in rules.scheduler.handled_fields))
             if field.effect == AVAILABILITY.effect:
                 availability.append(path)
         spec = get_nested(obj, "spec")
         if group_resource == NODES:
             for taint in filter(_is_user_taint, list_or_empty(get_nested(spec, "taints"))):
-                fields.append(("spec.taints", taint["effect"] in rules.scheduler.honored_taint_effects))
-                expects_eviction |= taint["effect"] == "NoExecute"
+                if not firmware.scheduling.honors_constraints:
+                    fields.append(("spec.taints", taint["effect"] in rules.scheduler.honored_taint_effects))
+                expects_eviction |= taint["effect"] == "NoExecute" and not firmware.traits.evicts_for_any_taint
             numbers += _find_unquoted_quantities(get_nested(obj, "status"), "capacity", "allocatable")
         else:
             for container in list_or_empty(get_nested(get_nested(spec, "template.spec") or spec, "containers")):
@@ -90,7 +105,7 @@ def _find_differences(group_resource: GroupResource, body: Any, rules: WarningRu
     messages += [f"in kube32, {path} {AVAILABILITY.effect}" for path in dict.fromkeys(availability)]
     if expects_eviction:
         messages.append("in kube32, your own NoExecute taint evicts no pods, so drain the node to empty it")
-    if numbers and rules.checks_quantities:
+    if numbers and rules.checks_quantities and not firmware.api.reads_unquoted_quantities:
         messages.append(
             "the simulator counts an unquoted number, but real kube32 reads it as 0; for real boards, you must quote "
             + _format_names(numbers)

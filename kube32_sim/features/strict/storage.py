@@ -10,10 +10,10 @@ from kube32_sim.apiserver.registry.deletion import ensure_deleted
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.write import KindHook, Write
 from kube32_sim.features.strict import surface
+from kube32_sim.features.strict.served import get_served_api
+from kube32_sim.options import Firmware
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
-
-_CONTROLLER_USER_PREFIX = "system:serviceaccount:kube-system:"
 
 
 def limit_events_and_logs(registry: Registry) -> None:
@@ -31,16 +31,15 @@ def limit_events_and_logs(registry: Registry) -> None:
 class FlashUsage(KindHook):
     """Tracker of the flash space that the stored objects and their inline Wasm modules would use on a board."""
 
-    resources = surface.PERSISTED_RESOURCES
-
-    def __init__(self, store: Store) -> None:
+    def __init__(self, store: Store, firmware: Firmware) -> None:
+        self.resources = get_served_api(firmware).persisted
         self._sizes: dict[tuple[GroupResource, str], int] = {}
         self._modules: dict[tuple[GroupResource, str], tuple[str, int]] = {}
         self._used = 0  # without modules
-        for group_resource in surface.PERSISTED_RESOURCES:
+        for group_resource in self.resources:
             for stored in store.list_unordered(group_resource):
                 self._add(stored)
-        store.subscribe(self._handle_event, surface.PERSISTED_RESOURCES)
+        store.subscribe(self._handle_event, self.resources)
 
     def _handle_event(self, event: Event) -> None:
         key = event.stored.group_resource, event.stored.key
@@ -66,7 +65,7 @@ class FlashUsage(KindHook):
         obj = write.obj
         group_resource = request.resource_type.group_resource
         old_size = self._sizes.get((group_resource, request.key), 0)
-        from_controller = not old_size and request.user.name.startswith(_CONTROLLER_USER_PREFIX)
+        from_controller = not old_size and surface.is_from_controller(request)
         if not (request.strict or from_controller):
             return
         size = surface.estimate_stored_size(obj)

@@ -1,32 +1,42 @@
 """Warn about writes that have another effect on a board, because kube32 stores a request's body as it is."""
 
 from kube32_sim.apimachinery.group_resources import DAEMONSETS, DEPLOYMENTS, NODES, SECRETS, SERVICES
-from kube32_sim.apimachinery.meta import get_nested
+from kube32_sim.apimachinery.meta import get_nested, omit_fields
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.registry.write import KindHook, Write
+from kube32_sim.options import Firmware
 
 
 class VerbatimWriteHook(KindHook):
-    """Hook that warns if a client relies on a default, or on a status update that keeps the rest of a Node."""
+    """Hook that warns if a client relies on a default, or on what a status update does to the rest of a Node."""
 
     resources = (DAEMONSETS, DEPLOYMENTS, NODES, SECRETS, SERVICES)
+
+    def __init__(self, firmware: Firmware) -> None:
+        self._firmware = firmware
 
     def prepare(self, write: Write) -> None:
         if not write.request.strict:
             return
-        warning = _check_node_status(write) if write.request.subresource else _check_defaults(write)
+        if not write.request.subresource:
+            warning = _check_defaults(write, self._firmware)
+        elif self._firmware.api.completes_updates:
+            warning = _drop_node_metadata(write)
+        else:
+            warning = _check_node_status(write)
         if warning:
             write.warnings.append(warning)
 
 
-def _check_defaults(write: Write) -> str | None:
+def _check_defaults(write: Write, firmware: Firmware) -> str | None:
     resource = write.request.resource_type.group_resource
     if resource == DEPLOYMENTS and get_nested(write.obj, "spec.replicas") is None:
         return (
             "spec.replicas: kube32 sets no default, so on a real board, `kubectl describe` of this Deployment panics; "
             "set it to 1"
         )
-    if resource == DAEMONSETS and not get_nested(write.obj, "spec.updateStrategy.type"):
+    lacks_strategy = resource == DAEMONSETS and not get_nested(write.obj, "spec.updateStrategy.type")
+    if lacks_strategy and not firmware.traits.has_upstream_workloads:
         return (
             "spec.updateStrategy.type: kube32 sets no default, so on a real board, `kubectl rollout status` of this "
             "DaemonSet fails; set it to RollingUpdate"
@@ -43,8 +53,21 @@ def _check_defaults(write: Write) -> str | None:
 
 def _has_unnamed_endpoint_port(service: JsonObject) -> bool:
     # Only a Service with a selector gets endpoints, and only one with a single port may leave that unnamed.
-    ports = get_nested(service, "spec.ports") or ()
+    ports = get_nested(service, "spec.ports") or []
     return bool(get_nested(service, "spec.selector")) and len(ports) == 1 and not ports[0].get("name")
+
+
+def _drop_node_metadata(write: Write) -> str | None:
+    """Keep a Node's labels and annotations in a write of its status, and return a warning if the write had others."""
+    if write.request.resource_type.group_resource != NODES or write.old is None:
+        return None
+    stored = {name: dict(write.old["metadata"].get(name) or {}) for name in ("labels", "annotations")}
+    sent = write.obj.get("metadata") or {}
+    has_changes = any(not (sent.get(name) or {}).items() <= entries.items() for name, entries in stored.items())
+    write.obj["metadata"] = omit_fields(sent, stored) | {name: entries for name, entries in stored.items() if entries}
+    if not has_changes:
+        return None
+    return "kube32 ignores the labels and annotations in a write of a Node's status; patch the Node itself"
 
 
 def _check_node_status(write: Write) -> str | None:

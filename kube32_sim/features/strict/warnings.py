@@ -22,8 +22,13 @@ from kube32_sim.apiserver.endpoints.responses import build_warning_header
 from kube32_sim.apiserver.endpoints.verbs import READ_VERBS
 from kube32_sim.apiserver.registry.kinds.inline_images import BlobStore
 from kube32_sim.features.strict import surface
-from kube32_sim.features.strict.ignored_fields import IGNORED_FIELDS, Differences, WarningRules, describe_ignored_fields
-from kube32_sim.options import KUBE32_TRAITS
+from kube32_sim.features.strict.ignored_fields import (
+    Differences,
+    WarningRules,
+    describe_ignored_fields,
+    get_ignored_fields,
+)
+from kube32_sim.features.strict.served import ServedApi, get_served_api
 
 _HARDWARE_RESOURCE = re.compile(rb'"(?:requests|limits)":\{[^{}]*"(?:esp32\.io|esp\.io|hardware\.kube32\.io)/')
 _NO_LOCK_WARNING = (
@@ -52,17 +57,19 @@ def wrap_with_lock_warning(handler: HandlerFunc, endpoint: Endpoint, target: Req
     return handle if may_create_lease else handler
 
 
-def wrap_with_read_warning(handler: HandlerFunc, endpoint: Endpoint, target: RequestTarget) -> HandlerFunc:
+def wrap_with_read_warning(
+    served: ServedApi, handler: HandlerFunc, endpoint: Endpoint, target: RequestTarget
+) -> HandlerFunc:
     """Wrap a request handler so that it warns about a read that real kube32 would reject.
 
     Kinds that kube32 does not serve at all are left out, because `kubectl get all` and `describe` list them unasked.
     """
-    if endpoint.verb not in READ_VERBS or target.resource_type.group_resource not in surface.SERVED_RESOURCES:
+    if endpoint.verb not in READ_VERBS or target.resource_type.group_resource not in served.resources:
         return handler
 
     async def handle_read(context: RequestContext, accept: str) -> web.StreamResponse:
         info = context.info
-        error = surface.check_resource(info) or surface.check_request_size(context.request, info)
+        error = served.check_resource(info) or surface.check_request_size(context.request, info)
         if error is None or surface.is_exempt(context.request, info):
             return await handler(context, accept)
         (text,) = _describe_rejection(error)
@@ -93,7 +100,9 @@ def wrap_with_warnings(
     changes_objects = target.resource_type.is_stored or target.resource_type.kind == "Binding"
     if endpoint.verb in READ_VERBS or not changes_objects:
         return handler
-    has_pod_spec = not endpoint.subresource and target.resource_type.group_resource in IGNORED_FIELDS
+    has_pod_spec = not endpoint.subresource and target.resource_type.group_resource in get_ignored_fields(
+        rules.firmware
+    )
 
     async def handle_write(context: RequestContext, accept: str) -> web.StreamResponse:
         response = await handler(context, accept)
@@ -126,10 +135,11 @@ def add_board_warning(
     """Return the registry's `warnings` about an in-process write, with the one that it would also get over HTTP."""
     group_resource = resource_type.group_resource
     result = orjson.dumps(stored)
-    error = surface.check_write(verb, resource_type, body) or _check_stored_size(group_resource, result)
+    served = get_served_api(rules.firmware)
+    error = served.check_write(verb, resource_type, body) or _check_stored_size(served, group_resource, result)
     messages = _describe_rejection(error)
-    ignored = Differences([], is_ignored_here=group_resource in KIND_CONTROLLERS)
-    if group_resource in IGNORED_FIELDS:
+    ignored = Differences([], is_ignored_here=_lacks_controller(served, group_resource))
+    if group_resource in get_ignored_fields(rules.firmware):
         ignored = _describe_ignored_fields(group_resource, body, result, rules)
         messages += (*ignored.messages, *_find_wasm_config_errors(blobs, result))
     return _merge_warnings(warnings, ignored._replace(messages=messages), result) if messages else list(warnings)
@@ -142,7 +152,7 @@ def list_ignored_field_warnings(
 
     A field that has its default value is left out, because the caller may have copied it from a stored object.
     """
-    if group_resource not in IGNORED_FIELDS:
+    if group_resource not in get_ignored_fields(rules.firmware):
         return []
     result = orjson.dumps(stored)
     rules = rules._replace(checks_quantities=False, checks_defaults=False)
@@ -154,20 +164,27 @@ def _find_differences(context: RequestContext, data: bytes, result: bytes, rules
     request = context.request
     info = context.info
     group_resource = context.resource_type.group_resource
-    error = surface.check_route(request, info) or surface.check_request_size(request, info)
-    ignored = Differences([], is_ignored_here=group_resource in KIND_CONTROLLERS)
+    served = get_served_api(rules.firmware)
+    error = served.check_route(request, info) or surface.check_request_size(request, info)
+    ignored = Differences([], is_ignored_here=_lacks_controller(served, group_resource))
+    has_ignored_fields = group_resource in get_ignored_fields(rules.firmware)
     if data.startswith(b"k8s\0"):  # Decoding protobuf again is expensive.
-        needs_body = error is None and (group_resource in IGNORED_FIELDS or b'"generateName"' in result)
+        needs_body = error is None and (has_ignored_fields or b'"generateName"' in result)
     else:
-        needs_body = group_resource in IGNORED_FIELDS or b'"generateName"' in data or not data.startswith(b"{")
+        needs_body = has_ignored_fields or b'"generateName"' in data or not data.startswith(b"{")
     if data and needs_body:
         body = surface.parse_body(context, data)
-        error = error or surface.check_body(info, body)
-        if group_resource in IGNORED_FIELDS:
+        error = error or served.check_body(info, body)
+        if has_ignored_fields:
             ignored = _describe_ignored_fields(group_resource, body, result, rules)
     if error is None and data:
-        error = _check_stored_size(group_resource, result)
+        error = _check_stored_size(served, group_resource, result)
     return ignored if error is None else ignored._replace(messages=_describe_rejection(error) + ignored.messages)
+
+
+def _lacks_controller(served: ServedApi, group_resource: GroupResource) -> bool:
+    """Return whether only the `kubernetes` profile reconciles a kind."""
+    return group_resource in KIND_CONTROLLERS and group_resource not in served.resources
 
 
 def _describe_ignored_fields(
@@ -184,17 +201,17 @@ def _describe_ignored_fields(
     if rules.cache is None or "spec" not in stored:
         return ignored._replace(needs_kestrel=False)
     stored["spec"].pop("nodeName", None)  # kube32's scheduler binds a pod while it is being created.
-    return ignored._replace(needs_kestrel=not describe_pods(rules.cache, group_resource, stored, KUBE32_TRAITS))
+    return ignored._replace(needs_kestrel=not describe_pods(rules.cache, group_resource, stored, rules.firmware.traits))
 
 
-def _check_stored_size(group_resource: GroupResource, result: bytes) -> ApiError | None:
-    if len(result) <= surface.MAX_OBJECT_BYTES or group_resource not in surface.PERSISTED_RESOURCES:
+def _check_stored_size(served: ServedApi, group_resource: GroupResource, result: bytes) -> ApiError | None:
+    if len(result) <= surface.MAX_OBJECT_BYTES or group_resource not in served.persisted:
         return None
     return surface.check_object_size(surface.estimate_stored_size(orjson.loads(result)))
 
 
 def _describe_rejection(error: ApiError | None) -> list[str]:
-    return [] if error is None else [f"{error.message}, so real boards would reject this request"]
+    return [] if error is None else [surface.describe_rejection(error)]
 
 
 def _find_wasm_config_errors(blobs: BlobStore | None, result: bytes) -> Iterator[str]:

@@ -15,6 +15,8 @@ from kube32_sim.apimachinery import errors
 from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext
 from kube32_sim.apiserver.endpoints.watch import WatchStream
 from kube32_sim.features.strict import surface
+from kube32_sim.features.strict.served import get_served_api
+from kube32_sim.options import Firmware
 from kube32_sim.storage.interface import CompactedError, Store
 from kube32_sim.storage.objects import Event, StoredObject
 from kube32_sim.storage.watch import Selection
@@ -25,13 +27,12 @@ _SEND_BUFFER_BYTES = 64 << 10  # The default of several megabytes would hide a c
 class StreamLimiter:
     """Limiter of the number of open streams, and of how far back a watch can start."""
 
-    def __init__(self, store: Store) -> None:
+    def __init__(self, store: Store, firmware: Firmware) -> None:
         self._store = store
+        self._tracks_selections = firmware.api.tracks_selections
         self._open = 0
         self._revisions = deque([store.revision], maxlen=surface.WATCH_HISTORY + 1)
-        watched = [
-            group_resource for group_resource, served in surface.SERVED_RESOURCES.items() if "watch" in served.verbs
-        ]
+        watched = [name for name, served in get_served_api(firmware).resources.items() if "watch" in served.verbs]
         store.subscribe(lambda event: self._revisions.append(event.revision), watched, watched)
 
     async def run(self, handler: HandlerFunc, context: RequestContext, accept: str) -> web.StreamResponse:
@@ -39,8 +40,9 @@ class StreamLimiter:
         if self._open >= surface.MAX_STREAMS:
             raise errors.too_many_requests(f"kube32 serves at most {surface.MAX_STREAMS} watches and followed logs")
         context.query = {"timeoutSeconds": (str(surface.WATCH_SECONDS),), **context.query}
-        create_stream = context.stream or partial(BoardWatchStream, self._check_history)
-        context.stream = partial(_create_with_board_selection, create_stream)
+        context.stream = context.stream or partial(BoardWatchStream, self._check_history)
+        if not self._tracks_selections:
+            context.stream = partial(_create_with_board_selection, context.stream)
         self._open += 1
         try:
             return await handler(context, accept)
@@ -58,7 +60,7 @@ class StreamLimiter:
 
 
 class BoardSelection(Selection):
-    """A selection that, like kube32, looks only at an object's new state.
+    """A selection that, like early versions of kube32, looks only at an object's new state.
 
     An object that enters the selection is therefore reported as MODIFIED, and one that leaves it is not reported.
     """

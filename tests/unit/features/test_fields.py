@@ -4,9 +4,9 @@ import pytest
 
 from kube32_sim.apimachinery.leniency import VOLUME_SCHEMA_KEY, with_sd_volume_source
 from kube32_sim.apimachinery.schema import get_definition, get_ref_key
-from kube32_sim.apimachinery.types import GroupResource
 from kube32_sim.apis.builtin import build_builtin_table
-from kube32_sim.features.strict.fields import FIELDS, IGNORED, POD_SPEC, Field, Table, When
+from kube32_sim.features.strict.fields import FIELDS, IGNORED, POD_SPEC, Field, Table, When, get_fields
+from kube32_sim.options import FIRMWARES
 from tests.support.fields import flatten
 
 NOT_COVERED = {"apiVersion", "kind", "metadata", "status"}
@@ -28,11 +28,13 @@ def compare(table: Table, key: str, prefix: str = "") -> list[str]:
     return problems
 
 
-@pytest.mark.parametrize("resource", FIELDS, ids=lambda resource: resource[1])
-def test_table_has_exactly_the_fields_of_the_schema(resource: GroupResource) -> None:
-    key = build_builtin_table().get_by_group_resource(resource).schema
-    assert key is not None
-    assert compare(FIELDS[resource], key) == [], "update kube32_sim/features/strict/fields.py"
+@pytest.mark.parametrize("firmware", FIRMWARES)
+def test_tables_have_exactly_the_fields_of_the_schema(firmware: str) -> None:
+    types = build_builtin_table()
+    for resource, table in get_fields(FIRMWARES[firmware]).items():
+        key = types.get_by_group_resource(resource).schema
+        assert key is not None
+        assert compare(table, key, f"{resource[1]}: ") == [], "update kube32_sim/features/strict/fields.py"
 
 
 def test_comparison_finds_missing_and_obsolete_fields_in_list_items() -> None:

@@ -216,10 +216,11 @@ def _select_simulation_warnings(
     if config.annotation_warnings and group_resource == PODS and verb == "create":
         collectors.append(lambda obj, old, context: sim_annotations.collect_completion_warnings(obj, context, config))
     if config.board_annotations and group_resource in board_annotations.ANNOTATION_PATHS:
-        collectors.append(board_annotations.collect_warnings)
+        collectors.append(lambda obj, old, context: board_annotations.collect_warnings(obj, old, context, config))
     if resource_type.group == "resource.k8s.io" and "resourceclaim" in config.controllers:
         collectors.append(lambda obj, old, context: unsupported_dra.collect_warnings(resource_type.kind, obj))
-    if config.unreconciled_warnings and verb == "create":
+    is_local_claim = group_resource == CLAIMS and config.binds_local_claims
+    if config.unreconciled_warnings and verb == "create" and not is_local_claim:
         collectors.append(
             lambda obj, old, context: unreconciled_kinds.get_creation_warnings(group_resource, obj, config.controllers)
         )

@@ -10,6 +10,7 @@ from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.kube32 import WASM_BASE64
 from kube32_sim.apis.kube32.pin_annotations import is_pin_annotation, parse_pins
+from kube32_sim.apiserver.admission.plugins.config import AdmissionConfig
 from kube32_sim.apiserver.admission.plugins.pod_security import POD_TEMPLATE_PATHS
 
 _OWN_PATH = "metadata.annotations"
@@ -19,8 +20,9 @@ ANNOTATION_PATHS = {
 }
 """Paths of the annotations that can hold a module. The last path of each resource leads to the pod's annotations."""
 _MIGRATION = "kube32.io/migration"
+_PREFER_NODES = "kube32.io/prefer-nodes"
 _UNSIMULATED_EFFECTS = {
-    "kube32.io/prefer-nodes": "the scheduler prefers no node; use a nodeSelector",
+    _PREFER_NODES: "the scheduler prefers no node; use a nodeSelector",
     "kube32.io/placement": "the pod is neither placed nor moved by a board's speed or hardware; use a nodeSelector",
     "kube32.io/checkpoint-interval": "no Checkpoint is saved periodically; create one yourself",
     "kube32.io/blobs": "boards store no blobs, so the pod runs even if one is missing",
@@ -56,13 +58,16 @@ def find_errors(
                 yield errors.invalid_value(field, text if len(text) <= 80 else f"{text[:40]}...", problem)
 
 
-def collect_warnings(obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
+def collect_warnings(
+    obj: JsonObject, old: JsonObject | None, context: WriteContext, config: AdmissionConfig
+) -> list[str]:
     """Return a warning for each new or changed annotation that has an effect in kube32, but not in the simulator."""
     return [
         f"{path}[{name}] is not simulated: {_UNSIMULATED_EFFECTS[name]}"
         for path in ANNOTATION_PATHS[context.resource_type.group_resource]
         for name, text in (get_nested(obj, path) or {}).items()
         if name in _UNSIMULATED_EFFECTS
+        and (name != _PREFER_NODES or not config.prefers_nodes)
         and (name != _MIGRATION or text == "Auto")
         and (get_nested(old, path) or {}).get(name) != text
     ]

@@ -18,6 +18,8 @@ class AdmissionConfig:
         default_toleration_seconds: Duration of the default not-ready and unreachable tolerations.
         board_annotations: Reject malformed `kube32.io/` pin annotations and inline modules, and warn about others.
         sets_overhead: A pod's overhead is that of the Wasm runtime, whatever its client or its RuntimeClass says.
+        prefers_nodes: The scheduler honors `kube32.io/prefer-nodes`, so that annotation needs no warning.
+        binds_local_claims: The scheduler binds claims, so they need no warning.
         require_namespace: Reject new objects whose namespace does not exist.
         resolve_classes: Apply a pod's PriorityClass and RuntimeClass, and require them to exist.
         require_default_account: ServiceAccount admission also rejects a pod if the `default` account is missing.
@@ -38,6 +40,8 @@ class AdmissionConfig:
     default_toleration_seconds: int = 300
     board_annotations: bool = False
     sets_overhead: bool = False
+    prefers_nodes: bool = False
+    binds_local_claims: bool = False
     require_namespace: bool = True
     resolve_classes: bool = True
     require_default_account: bool = False

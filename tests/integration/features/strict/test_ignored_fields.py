@@ -1,7 +1,7 @@
 """Test that each field which `--strict` calls ignored has no effect on kube32's workloads.
 
 A workload goes through the same scenario with and without a field, and the two histories must be equal. The cases come
-from `IGNORED_FIELDS`, so a new entry there fails until `VALUES` has a value for it.
+from `get_ignored_fields`, so a new entry there fails until `VALUES` has a value for it.
 """
 
 from copy import deepcopy
@@ -13,7 +13,8 @@ from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, NODES, PODS, Resource
 from kube32_sim.cluster.engine import Engine
-from kube32_sim.features.strict.ignored_fields import IGNORED_FIELDS
+from kube32_sim.features.strict.ignored_fields import get_ignored_fields
+from kube32_sim.options import BASELINE
 from kube32_sim.storage.objects import Event
 from tests.support import objects
 from tests.support.fields import flatten
@@ -143,7 +144,8 @@ async def record_history(resource: Resource, workloads: list[JsonObject]) -> lis
 
 
 @pytest.mark.parametrize(
-    ("plural", "path"), [(plural, path) for (_, plural), table in IGNORED_FIELDS.items() for path in flatten(table)]
+    ("plural", "path"),
+    [(plural, path) for (_, plural), table in get_ignored_fields(BASELINE).items() for path in flatten(table)],
 )
 async def test_ignored_field_has_no_effect(plural: str, path: str) -> None:
     workloads = build_workloads(plural)

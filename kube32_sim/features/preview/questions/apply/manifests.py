@@ -33,7 +33,7 @@ from kube32_sim.features.preview.source.described_nodes import complete_node, in
 from kube32_sim.features.preview.source.kinds import WORKLOAD_KINDS, get_kind_key, is_custom_group
 from kube32_sim.features.preview.warnings import Kind
 from kube32_sim.features.strict.ignored_fields import WarningRules
-from kube32_sim.features.strict.surface import PERSISTED_RESOURCES, check_write
+from kube32_sim.features.strict.served import PERSISTED_RESOURCES, get_served_api
 from kube32_sim.features.strict.warnings import add_board_warning
 from kube32_sim.kubelet.node_types import NodeType
 from kube32_sim.kubelet.takeover.nodes import describe_conflicting_amount
@@ -229,7 +229,8 @@ class Applier:
         """Create or patch an object, with the checks and warnings that the server adds to a request over HTTP."""
         cluster = self._cluster
         verb = "create" if self.find_existing(manifest) is None else "patch"
-        if cluster.is_strict and (error := check_write(verb, resource_type, manifest.obj)):
+        served = get_served_api(cluster.state.firmware)
+        if cluster.is_strict and (error := served.check_write(verb, resource_type, manifest.obj)):
             raise error
         if deprecation := get_deprecation_warning(resource_type):
             self._received_warnings.append(deprecation)
@@ -256,7 +257,10 @@ class Applier:
         self.applied.append((manifest, result))
         if not cluster.is_upstream:
             rules = WarningRules(
-                type(cluster.scheduler.algorithm), strict=cluster.is_strict, cache=cluster.scheduler.cache
+                type(cluster.scheduler.algorithm),
+                cluster.state.firmware,
+                strict=cluster.is_strict,
+                cache=cluster.scheduler.cache,
             )
             self._received_warnings = add_board_warning(
                 self._received_warnings,

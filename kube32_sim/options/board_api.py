@@ -1,0 +1,70 @@
+"""What a version of kube32 offers its clients and modules. `--strict` imitates it, and the warnings describe it."""
+
+from dataclasses import dataclass
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class BoardApi:
+    """The abilities that kube32's API has gained over time. The first versions have none of them.
+
+    Attributes:
+        reports_release: `/version` has the firmware's version in `kube32Version`.
+        has_budgets: It serves PodDisruptionBudgets, and evictions obey them.
+        has_quotas: It serves and enforces ResourceQuotas and LimitRanges.
+        has_rbac: It serves ServiceAccounts, their tokens, Roles, RoleBindings and SelfSubjectReviews.
+        has_server_side_apply: Most kinds can be applied. An object has managedFields from its first apply on.
+        has_namespace_lifecycle: A new object's namespace must exist, and a namespace takes its objects with it.
+        decodes_pod_protobuf: Pods, DaemonSets, Evictions and Scales can be sent in protobuf.
+        checks_versions: A write with a stale resourceVersion gets a conflict, so a Lease can be a lock.
+        honors_finalizers: An object stays until its finalizers are gone.
+        tracks_selections: A watch reports an object that enters or leaves its selection as ADDED or DELETED.
+        completes_updates: A PUT takes the kind and namespace from its path, and one of a status changes nothing else.
+        reads_eviction_options: The `deleteOptions` of an Eviction count, such as `dryRun`.
+        reads_unquoted_quantities: A quantity can be a number.
+        refuses_unsupported_fields: Many fields that it cannot honor get a 422, instead of being ignored.
+        refuses_second_rollout: A new FirmwareRollout gets a conflict while another is in progress, and not later.
+        guards_kubelet_requests: A kubelet can name its node in a request, and can ask for a smaller response.
+        sets_host_names: A module finds `spec.hostname` in HOSTNAME, and can call one pod of a headless Service.
+        has_display_functions: A module can import the host functions that 0.1.0 lacks, most of which draw.
+    """
+
+    reports_release: bool = False
+    has_budgets: bool = False
+    has_quotas: bool = False
+    has_rbac: bool = False
+    has_server_side_apply: bool = False
+    has_namespace_lifecycle: bool = False
+    decodes_pod_protobuf: bool = False
+    checks_versions: bool = False
+    honors_finalizers: bool = False
+    tracks_selections: bool = False
+    completes_updates: bool = False
+    reads_eviction_options: bool = False
+    reads_unquoted_quantities: bool = False
+    refuses_unsupported_fields: bool = False
+    refuses_second_rollout: bool = False
+    guards_kubelet_requests: bool = False
+    sets_host_names: bool = False
+    has_display_functions: bool = False
+
+
+RELEASE_0_2_API = BoardApi(
+    reports_release=True,
+    has_budgets=True,
+    has_quotas=True,
+    has_rbac=True,
+    has_server_side_apply=True,
+    has_namespace_lifecycle=True,
+    decodes_pod_protobuf=True,
+    checks_versions=True,
+    honors_finalizers=True,
+    tracks_selections=True,
+    completes_updates=True,
+    reads_eviction_options=True,
+    reads_unquoted_quantities=True,
+    refuses_unsupported_fields=True,
+    refuses_second_rollout=True,
+    guards_kubelet_requests=True,
+    sets_host_names=True,
+    has_display_functions=True,
+)
