@@ -1,0 +1,363 @@
+# The facts in which the simulator differs from kube32 on purpose. Any other difference fails test_recorded.py, and so
+# does one that is listed here but has gone. kube32's own answers are in recorded/.
+#
+# reason:    Why we keep the difference.
+# firmwares: The firmwares that have it. Defaults to all.
+# mode:      `default` or `strict`, if only one of them has it.
+# facts:     The simulator's answers, by scenario and label.
+
+# kube32 contradicts its own documentation
+
+- reason: The documentation says that a Service selects no terminating pod.
+  facts:
+    endpoints.readiness:
+      "terminating: slices": []
+
+- reason: The documentation says that a DaemonSet with another restart policy is rejected.
+  facts:
+    daemonsets.restart_policy:
+      "Never, in a patch": 422
+
+- reason: >-
+    The documentation says that quantities follow Kubernetes, which accepts a number. kube32 reads it as 0, and we warn
+    about that.
+  facts:
+    scheduler.quantities:
+      "request of 1024": "00000000001024-bytes"
+      "node with 1000000": ["a"]
+    warnings.unquoted_quantity:
+      "bound to a node without pins": false
+
+- reason: >-
+    The documentation says that limits and capacity stand in for missing requests and allocatable. Scripts that send an
+    empty object mean the same.
+  facts:
+    scheduler.memory:
+      "a limit beside empty requests": ["0/1 nodes are available: 1 Insufficient memory."]
+      "empty allocatable": ["a"]
+
+# We warn instead of imitating
+
+- reason: Imitating this would only break kubectl, whereas our warning names the remedy.
+  facts:
+    warnings.missing_defaults:
+      "describe panics without replicas": false
+      "exit code of rollout status": 0
+    warnings.unnamed_port:
+      "describe panics, unnamed": false
+
+- reason: Imitating this would lose or damage the user's objects. We act as Kubernetes does, and warn.
+  facts:
+    api.replacements:
+      "pods in default after a PUT without the namespace": 0
+    warnings.incomplete_put:
+      "kind and namespace": ["ConfigMap", "default"]
+    warnings.lease_as_lock:
+      "holder after two creates": "first"
+
+- reason: Imitating this would lose or damage the user's objects. We act as Kubernetes does, and warn.
+  firmwares: ["0.1"]
+  facts:
+    kubectl.drain:
+      "--dry-run=server deletes the pod": false
+    warnings.eviction_as_dry_run:
+      "evicted, with dryRun in the body": false
+
+- reason: Clients expect what Kubernetes does. We do that, and warn that a board does not.
+  facts:
+    kubelets.ignored_fields:
+      "resource-field": "Running ready"
+    warnings.capitalized_watch:
+      "the answer is a list": false
+    warnings.unconverted_and_mutable_data:
+      "data of a Secret with stringData": {"key": "dmFsdWU="}
+      "change an immutable ConfigMap": 422
+
+- reason: >-
+    We do not run modules, and warn about the result. A bare pod keeps running and a Job's pod succeeds, unless a
+    ContainerBehavior says otherwise.
+  facts:
+    kubelets.images:
+      "returns": "Running ready"
+      "traps": "Running ready"
+    kubelets.jobs:
+      "without an entry point": ["Complete=True CompletionsReached"]
+    kubelets.unreleased_function:
+      "caller": "Running ready"
+
+# We act as Kubernetes does, so that ordinary clients work
+
+- reason: We validate objects. kube32 stores almost anything, and reads a malformed quantity as it can.
+  facts:
+    api.validation:
+      "a name in upper case": 422
+      "a label with a space": 422
+      "a number as a variable": 400
+      "negative replicas": 422
+      "another selector": 422
+      "a Secret that is not in base64": 400
+    scheduler.ignored_constraints:
+      "twice example.com/fpga": [422, 422]
+    scheduler.quantities:
+      "request of '500m'": 422
+      "request of '1.1Ki'": 422
+      "request of 'lots'": 400
+      "request of '0x10'": 400
+      "request of '-1k'": 422
+      "request of ''": 400
+
+- reason: Without strict mode, we serve Kubernetes' API, with its admission, codes and defaults.
+  mode: default
+  facts:
+    api.malformed_requests:
+      "a pod with no name": [422, "Invalid"]
+      "a pod with no containers": [422, "Invalid"]
+      "DELETE of discovery": [200, null]
+    node_lifecycle.eviction:
+      "fields of the status": ["conditions", "hostIP", "message", "phase", "qosClass", "reason", "startTime"]
+    scheduler.ignored_constraints:
+      "priority": [403]
+      "runtime class": [403]
+
+- reason: We fill in Kubernetes' defaults and metadata.
+  facts:
+    api.lists:
+      "kind of an item": null
+    api.stored_fields:
+      "nodeName of an unschedulable pod": null
+      "a Pod has": {"spec.restartPolicy": true}
+      "a Namespace has": {"metadata.labels": true}
+      "a Service has": {"status": true}
+      "a Deployment has": {"spec.strategy": true}
+      "a Job has": {"spec.selector": true, "metadata.labels": true}
+      "a Scale has": {"metadata.uid": true, "metadata.resourceVersion": true, "status.selector": true}
+      "Endpoints have a uid": true
+      "a create keeps uid and status": [false, false]
+      "a review's response has a spec": true
+    deployments.scaling:
+      "generation after an annotation": 4
+    jobs.one_completion:
+      "lengths of a pod's labels": {"app": 4, "batch.kubernetes.io/controller-uid": 36, "batch.kubernetes.io/job-name": 4, "controller-uid": 36, "job-name": 4}
+    kubelets.heartbeats:
+      "the Lease has an owner": true
+    kubelets.reported_fields:
+      "unstartable: container": ["image", "name", "ready", "restartCount", "started", "state"]
+
+- reason: A write returns its new version, and one that changes nothing is not stored.
+  facts:
+    api.versions:
+      "a create returns a version": true
+      "a patch returns the new version": true
+      "a patch without a change advances the version": false
+
+- reason: Updates and patches follow Kubernetes' rules, which protect the rest of the object.
+  facts:
+    api.patches:
+      "strategic, of a new variable": [200, ["old", "B", "A", "16Ki"]]
+      "strategic, of a new container": [200, ["new", null], ["old", "A", "16Ki"]]
+      "addresses after a strategic patch of another": 2
+      "a patch of the status cordons": false
+    api.replacements:
+      "PUT of a bound pod's manifest": 422
+      "PUT of a missing Service": 201
+      "reordered keys replace the pods": false
+      "replicas after a PUT of the status with 2": 1
+      "PUT of a Scale without replicas": 200
+    kubectl.edits:
+      "exit code of applying another finalizer": 0
+      "a pod's node after replace": "a"
+
+- reason: Updates and patches follow Kubernetes' rules, which protect the rest of the object.
+  firmwares: ["0.1"]
+  facts:
+    api.patches:
+      "JSON Patch of a default": [200, ["old", "A", "16Ki"]]
+
+- reason: Deletions follow Kubernetes' rules, and return what its clients parse.
+  facts:
+    api.deletions:
+      "a finished pod": [200, "gone"]
+      "forced in the query, but not in the body": [200, 5]
+      "another uid as a precondition": [409, null]
+      "a Node after a DELETE of its status": 200
+      "the namespace default": 403
+    api.verbs:
+      "delete a Namespace": [200, "Namespace"]
+      "delete a Pod": [200, "Pod"]
+      "delete a Service": [200, "Service"]
+      "get, patch and delete a missing Lease": [404, 404, 404]
+    api.watches:
+      "a pod's life, as its kubelet sees it": ["ADDED p", "MODIFIED p", "MODIFIED p", "MODIFIED p", "DELETED p"]
+    jobs.parallelism:
+      "the Job is deleted: pods": {"a Pending v1 terminating": 2}
+    kubectl.drain:
+      "--disable-eviction deletes the pod": true
+    kubelets.python_models:
+      "delete a Service": "returns"
+
+- reason: Lists are sorted, pages are consistent, and selectors and log options are complete.
+  facts:
+    api.lists:
+      "order of a list": ["cache", "db", "web-a", "web-b"]
+      "next page, after a deletion": ["web-a", "web-b"]
+      "labels n>2": ["b"]
+      "fields spec.unschedulable=false": ["a"]
+    api.logs_and_metrics:
+      "log?tailLines=0": ""
+      "log?sinceTime=2100-01-01T00:00:00Z": ""
+      "node metrics that match no label": 0
+
+- reason: kubectl prints what it would on Kubernetes.
+  facts:
+    kubectl.tables:
+      "columns of Jobs": ["NAME", "STATUS", "COMPLETIONS", "DURATION", "AGE"]
+      "a cordon is shown": true
+
+- reason: kubectl prints what it would on Kubernetes.
+  firmwares: ["baseline"]
+  facts:
+    kubectl.tables:
+      "--show-labels shows them": true
+
+- reason: Events are Kubernetes' own, and are stored as clients write them.
+  facts:
+    api.events:
+      "keeps its name and labels": [true, true]
+      "has an eventTime": false
+      "Events after three equal ones": 3
+    node_lifecycle.recovery:
+      "Events": ["Normal NodeReady", "Warning NodeNotReady"]
+
+- reason: An ExternalName Service has no endpoints, even with a selector.
+  facts:
+    endpoints.selectors:
+      "alias: Endpoints": 404
+      "alias: slices": []
+
+- reason: We speak all of HTTP and JSON, and answer in the format that is requested.
+  facts:
+    api.small_http_clients:
+      "the connection is closed": false
+      "YAML is requested": "application/yaml"
+      "an escape in a path": 200
+      "an escaped emoji survives": true
+
+- reason: We speak all of HTTP and JSON, and answer in the format that is requested.
+  firmwares: ["baseline"]
+  facts:
+    api.small_http_clients:
+      "a chunked body": 201
+    strict_mode.responses:
+      "Transfer-Encoding of /api/v1/namespaces/default/configmaps": "chunked"
+
+# Our own choices
+
+- reason: The baseline has kube32's later features, so that the default cluster can run everything.
+  firmwares: ["baseline"]
+  facts:
+    api.patches:
+      "JSON Patch of the image": [200, ["new", "A", "16Ki"]]
+      "JSON Patch of a default": [200, ["old", "A", "16Ki"]]
+    kubectl.drain:
+      "--dry-run=none deletes the pod": true
+    strict_mode.served_resources:
+      "/api/v1": ["configmaps", "endpoints", "events", "namespaces", "nodes", "nodes/proxy", "nodes/status", "pods", "pods/eviction", "pods/log", "pods/status", "secrets", "services"]
+      "/apis/networking.k8s.io/v1": ["ingresses", "networkpolicies"]
+      "/apis/kube32.io/v1": ["checkpoints", "checkpoints/data", "checkpoints/status", "devices", "devices/activate", "devices/status", "firmwarerollouts"]
+    warnings.eviction_as_dry_run:
+      "code": 201
+
+- reason: kube32 serves nodes/proxy, but leaves it out of discovery.
+  firmwares: ["0.1"]
+  facts:
+    strict_mode.served_resources:
+      "/api/v1": ["configmaps", "endpoints", "events", "namespaces", "nodes", "nodes/proxy", "nodes/status", "pods", "pods/eviction", "pods/log", "pods/status", "secrets", "services"]
+
+- reason: Without strict mode, Endpoints have the target port, on which a test's program listens.
+  firmwares: ["0.1"]
+  mode: default
+  facts:
+    endpoints.ports:
+      "named: Endpoints": ["8080/TCP: first ready, second ready", "9090/TCP: other ready", "no ports: portless ready"]
+      "named: slices": ["8080/TCP: first ready serving, second ready serving", "9090/TCP: other ready serving", "no ports: portless ready serving"]
+      "numbered: Endpoints": ["8080/TCP: first ready"]
+      "numbered: slices": ["8080/TCP: first ready serving"]
+      "no-target: Endpoints": ["53/UDP 80/TCP: first ready"]
+      "no-target: slices": ["53/UDP 80/TCP: first ready serving"]
+
+- reason: >-
+    Without strict mode, a node that does not renew its Lease stays failed, which shows a script's author the mistake.
+  mode: default
+  facts:
+    node_lifecycle.report_without_renewal:
+      "the node": {"conditions": ["Ready=Unknown NodeStatusUnknown"], "taints": ["node.kubernetes.io/unreachable:NoSchedule with timeAdded", "node.kubernetes.io/unreachable:NoExecute with timeAdded"]}
+      "a new pod's node": null
+
+- reason: A script that registers its node as not ready gets a full Lease to start up.
+  facts:
+    node_lifecycle.lease_durations:
+      "seconds until never-ready has NoExecute": 10
+
+- reason: >-
+    A script that reports only a pod's phase is believed, and a pod whose phase is Unknown may still use its resources.
+  facts:
+    scheduler.unreported_pods:
+      "Unknown": {"memory": false, "pins": false}
+
+- reason: >-
+    A script that reports only a pod's phase is believed, and a pod whose phase is Unknown may still use its resources.
+  firmwares: ["0.1"]
+  facts:
+    scheduler.unreported_pods:
+      "only a phase, node report": {"memory": false, "pins": true}
+
+- reason: >-
+    A script that reports only a pod's phase is believed, and a pod whose phase is Unknown may still use its resources.
+  firmwares: ["baseline"]
+  facts:
+    scheduler.unreported_pods:
+      "only a phase, node report": {"memory": true, "pins": true}
+
+- reason: Our stores keep Leases and Events, which explain what happened before a restart.
+  facts:
+    node_lifecycle.restart:
+      "a Lease": 200
+      "a pod's Events": ["Normal Scheduled"]
+
+# Known faults
+
+- reason: Every embedded module counts as 20Ki, needs no memory, and exists in every firmware.
+  facts:
+    kubelets.images:
+      "tessera-core": "Running ready"
+      "mosaico-verify": "Running ready"
+      "echo-in-8ki": "Running ready"
+
+- reason: Every embedded module counts as 20Ki, needs no memory, and exists in every firmware.
+  firmwares: ["0.1"]
+  facts:
+    random_decisions.seeded_clusters:
+      "seed 19, pod 2": "0/2 nodes are available: 1 Insufficient memory, 1 node(s) were not ready."
+    scheduler.memory:
+      "89Ki of 100Ki": ["0/1 nodes are available: 1 Insufficient memory."]
+      "no request, on 76Ki": ["0/1 nodes are available: 1 Insufficient memory."]
+      "no request, on 77Ki": ["0/1 nodes are available: 1 Insufficient memory."]
+    scheduler.overhead:
+      "wasm://embedded/echo": "20Ki"
+      "wasm://embedded/i2cscan": "20Ki"
+      "wasm://embedded/irremote": "20Ki"
+      "wasm://embedded/rfid": "20Ki"
+      "wasm://embedded/room-monitor": "20Ki"
+      "wasm://embedded/webhook": "20Ki"
+      "wasm://embedded/tessera-api": "20Ki"
+      "wasm://embedded/tessera-db": "20Ki"
+      "wasm://embedded/tessera-hud": "20Ki"
+      "wasm://embedded/tessera-web": "20Ki"
+      "wasm://embedded/driver-bme688": "20Ki"
+      "wasm://embedded/driver-button": "20Ki"
+      "wasm://embedded/driver-chip-temp": "20Ki"
+      "wasm://embedded/driver-rfid": "20Ki"
+      "wasm://embedded/driver-switch": "20Ki"
+      "wasm://embedded/echo with 128Ki": "20Ki"
+      "wasm://embedded/echo with a stack of 32Ki": "20Ki"
+      "64Ki on a board with 80Ki": ["0/1 nodes are available: 1 Insufficient memory."]
