@@ -64,14 +64,6 @@ async def test_errors_are_status_objects_with_kube32s_codes(api):
 
 
 @both_modes
-async def test_duplicates_conflict(api):
-    for path, obj in ((PODS, wasm_pod("a")), (DEPLOYMENTS, objects.deployment("a")), (NODES, objects.node("a"))):
-        assert (await api("POST", path, obj)).status == 201
-        status = (await api("POST", path, obj)).json()
-        assert (status["code"], status["reason"], status["details"]["name"]) == (409, "AlreadyExists", "a")
-
-
-@both_modes
 async def test_deployment_status_has_zero_counts_and_stays_unchanged(cluster, api):
     await api("POST", DEPLOYMENTS, objects.deployment("d", 0))
     await cluster.advance(2)

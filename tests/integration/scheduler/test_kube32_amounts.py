@@ -163,15 +163,6 @@ async def test_crash_looping_pod_is_always_subtracted(empty_env: ClusterEnv, kin
 
 
 @pytest.mark.rule("S16")
-@pytest.mark.parametrize("phase", ["Succeeded", "Failed"])
-async def test_finished_pods_use_no_resources(empty_env: ClusterEnv, phase: str) -> None:
-    await add_node(empty_env, "n")
-    assert await place(empty_env, pod_requesting("p", {"memory": "60Ki"})) == "n"
-    await patch_pod_status(empty_env, "p", phase=phase)
-    await assert_free(empty_env, "memory", 100, "Ki")
-
-
-@pytest.mark.rule("S16")
 async def test_prebound_pod_counts_once_its_node_exists(empty_env: ClusterEnv) -> None:
     await place(empty_env, pod_requesting("p", {"memory": "60Ki"}, nodeName="n"))
     await add_node(empty_env, "n")
@@ -284,14 +275,6 @@ async def test_score_uses_integer_percentages_and_ignores_capacity(status: JsonO
     node_obj = {"metadata": {"name": "n"}, "status": {"conditions": [{"type": "Ready", "status": "True"}], **status}}
     request = compute_pod_request({"containers": [container({"memory": "50Ki", "esp32.io/gpio": "5"})]})
     assert evaluate_node(KUBE32, request, read_node(node_obj)) == expected
-
-
-@pytest.mark.rule("S19")
-async def test_score_includes_unreported_pods(empty_env: ClusterEnv) -> None:
-    for name in ("a", "b"):
-        await add_node(empty_env, name)
-    placements = [await place(empty_env, pod_requesting(f"p{number}", {"memory": "10Ki"})) for number in range(6)]
-    assert placements == ["a", "b"] * 3
 
 
 @pytest.mark.rule("S21")

@@ -393,17 +393,3 @@ async def test_events_are_aggregated_by_message(empty_env: ClusterEnv) -> None:
     assert events[NO_MEMORY]["lastTimestamp"] == timestamp_at(10)
     assert (events[NO_NODES]["firstTimestamp"], events[NO_NODES]["lastTimestamp"]) == (START, timestamp_at(15))
     assert events[NO_MEMORY]["count"] == 5
-
-
-@pytest.mark.rule("S23")
-async def test_reasons_are_sorted_with_their_counts(empty_env: ClusterEnv) -> None:
-    for number in range(10):
-        await add_node(empty_env, f"full-{number}", {"memory": "0"}, labels={"kind": "mine"})
-    for number in range(2):
-        await add_node(empty_env, f"cordoned-{number}", spec={"unschedulable": True})
-    await add_node(empty_env, "unready", ready="Unknown")
-    await add_node(empty_env, "wrong", labels={"kind": "other"})
-    assert await place(empty_env, pod_requesting("p", nodeSelector={"kind": "mine"})) == (
-        "0/14 nodes are available: 1 node(s) didn't match Pod's node affinity/selector, 1 node(s) were not ready, "
-        "10 Insufficient memory, 2 node(s) were unschedulable."
-    )

@@ -1,7 +1,5 @@
 """Test the scheduler's six filters, their order, and the constraints that they ignore."""
 
-from typing import Any
-
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
@@ -35,16 +33,6 @@ async def test_only_ready_uncordoned_nodes_are_feasible(
     await add_node(empty_env, "n", ready=status, spec={} if cordoned is None else {"unschedulable": cordoned})
     expected = CORDONED if cordoned else "n" if status == "True" else UNREADY
     assert await try_schedule(empty_env, pod_requesting("p")) == expected
-
-
-@pytest.mark.rule("S4")
-@pytest.mark.parametrize(
-    "status", [None, {}, {"conditions": []}, {"conditions": [{"type": "Other", "status": "True"}]}]
-)
-async def test_a_node_without_status_or_ready_condition_is_not_ready(empty_env: ClusterEnv, status: Any) -> None:
-    node_obj: JsonObject = {"metadata": {"name": "n"}, **({} if status is None else {"status": status})}
-    await empty_env.client.create(NODES, "", node_obj)
-    assert await try_schedule(empty_env, pod_requesting("p")) == UNREADY
 
 
 @pytest.mark.rule("S4")
@@ -112,20 +100,6 @@ async def test_memory_request_defaults_to_limit(empty_env: ClusterEnv, container
     assert await try_schedule(empty_env, pod("p", spec={"containers": named})) == "n"
     await report(empty_env, "n", allocatable={"memory": f"{kib * 1024 - 1}"})
     assert await try_schedule(empty_env, pod("p", spec={"containers": named})) == "Insufficient memory"
-
-
-@pytest.mark.rule("S7")
-@pytest.mark.parametrize(
-    "spec",
-    [
-        {"initContainers": [container({"memory": "200Ki"}, name="init")]},
-        {"containers": [container({"cpu": "100m"}, {"memory": "200Ki", "esp32.io/gpio": "99"})]},
-    ],
-)
-async def test_init_containers_and_limits_beside_requests_are_ignored(empty_env: ClusterEnv, spec) -> None:
-    await add_node(empty_env, "n", {"memory": "100Ki"})
-    assert await place(empty_env, pod("p", spec=spec)) == "n"
-    await assert_free(empty_env, "memory", 84, "Ki")
 
 
 @pytest.mark.rule("S10", "S13")

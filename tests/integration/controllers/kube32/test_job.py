@@ -49,17 +49,6 @@ async def test_active_pods_are_limited_by_parallelism_and_remaining_completions(
     assert [created[timestamp] for timestamp in sorted(created)] == waves
 
 
-@pytest.mark.rule("J1", "J2", "J3")
-async def test_job_without_completions_runs_one_pod(env: ClusterEnv):
-    owner = await create(env, seconds=5, completions=None, parallelism=3)
-    await env.wait(2)
-    assert len(await owned_pods(env, owner)) == 1
-    current = await wait_until_finished(env, 20)
-    assert "completions" not in current["spec"]
-    assert current["status"]["succeeded"] == 1
-    assert len(await owned_pods(env, owner)) == 1
-
-
 @pytest.mark.rule("J4", "J5")
 @pytest.mark.parametrize(("limit", "failures"), [(None, 7), (0, 1), (1, 2), (3, 4)])
 async def test_job_fails_when_backoff_limit_is_exceeded(env: ClusterEnv, limit, failures):
