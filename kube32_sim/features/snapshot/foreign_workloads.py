@@ -50,7 +50,8 @@ def adopt_driver_pod(pod: JsonObject, device: JsonObject) -> None:
     if get_nested(device, "spec.driver") not in DRIVERS:  # A later firmware may have more of them.
         return
     spec = pod["spec"]
-    port = next(iter(spec["containers"][0].get("ports") or ()), {}).get("containerPort")
+    ports = spec["containers"][0].get("ports")
+    port = ports[0].get("containerPort") if ports else None
     node = {
         "metadata": {"name": spec.get("nodeName", "")},
         "status": {"daemonEndpoints": {"kubeletEndpoint": {"Port": port}}},
