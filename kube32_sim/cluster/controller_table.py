@@ -5,6 +5,7 @@ needs most of those that have triggers.
 """
 
 from dataclasses import replace
+from functools import partial
 
 from kube32_controllers.common.event_ttl import EventTTLController
 from kube32_controllers.common.garbage_collector import GarbageCollector
@@ -217,8 +218,9 @@ def _create_cron_job(context: ControllerContext) -> Controller:
 def _create_autoscaler(context: ControllerContext) -> Controller:
     from kube32_controllers.upstream.autoscaler.controller import AutoscalerController
 
+    create_reader = partial(create_usage_reader, firmware=get_firmware(context.options.firmware))
     return AutoscalerController(
-        context.table, create_usage_reader, is_reporting_usage, rules=context.options.traits.workloads
+        context.table, create_reader, is_reporting_usage, rules=context.options.traits.workloads
     )
 
 

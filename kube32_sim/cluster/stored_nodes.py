@@ -20,7 +20,7 @@ from kube32_sim.client import NODES
 from kube32_sim.cluster.migrations import check_boards_are_supported, infer_node_options
 from kube32_sim.cluster.records import add_record, find_latest_record
 from kube32_sim.kubelet.node_types import load_node_types
-from kube32_sim.options import BOARDS, OptionError, ServeOptions
+from kube32_sim.options import OptionError, ServeOptions, read_board_file
 from kube32_sim.storage.interface import Store, StoreError
 
 log = logging.getLogger(__name__)
@@ -51,7 +51,8 @@ async def record_node_options(store: Store, options: ServeOptions) -> None:
     record = {"nodes": options.nodes, "board": options.board, "worker_board": options.worker_board}
     if options.node_file is not None:
         record["nodes"] = str(options.node_file.expanduser().absolute())
-    if options.board_file is not None and (options.node_file or any(kind not in BOARDS for _, kind in options.boards)):
+    own_types = read_board_file(options.board_file)
+    if options.board_file is not None and (options.node_file or any(kind in own_types for _, kind in options.boards)):
         record["board_file"] = str(options.board_file.expanduser().absolute())
     await add_record(store, _OPTIONS, record)
 

@@ -98,7 +98,7 @@ class Kubelet:
 
         self._platform = platform = select_platform(node_type, rules)
         runtime = runtime or ContainerRuntime(clock, LogStore())
-        host_ip = node_type.host_ip or addresses.format_node_ip(addresses.compute_node_cidr_index(name))
+        host_ip = node_type.host_ip or addresses.derive_node_ip(name, node_type)
         self._pods = PodTable(
             state, platform.create_ledger(), runtime, client, host_ip, platform.runtime_features, self._signal.set
         )

@@ -25,7 +25,9 @@ from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
 from kube32_sim.options import BASELINE, LINUX, Firmware, OptionError, format_choices, read_board_file
 
 KIB = 1024
+DEFAULT_FLASH = 384 * KIB  # the `storage` partition of a board with 8 MB of flash
 MAX_PIN = 63  # kube32 tracks pins in a 64-bit mask
+BOARD_OS = "freertos"
 MAX_PODS = 110  # the kubelet's default
 
 
@@ -37,16 +39,18 @@ class Chip:
         psram: PSRAM in bytes.
         shared_pool: Whether memory and PSRAM are the same pool.
         sd: Size of the mounted card in bytes, or 0.
+        flash: Size of the flash partition that holds volumes if there is no card.
         pins: GPIOs that pods can claim.
         input_pins: Reserved GPIOs that pods can claim as inputs, such as the boot button.
         adc: The pin of each ADC1 channel that pods can claim.
         default_pins: The pins of each bus and channel, by resource name and number, or () if it has no default.
-            A channel's pin need not be in `pins`.
+            These need not be in `pins`.
     """
 
     psram: int
     shared_pool: bool
     sd: int
+    flash: int
     pins: frozenset[int]
     input_pins: tuple[int, ...]
     adc: Mapping[int, int]
@@ -124,8 +128,13 @@ class NodeType:
         """Return this node type as it is when it runs a firmware."""
         if firmware is self.firmware:
             return self
-        pool = firmware.pod_memory.get(self.name)
-        return replace(self, firmware=firmware, reserved=self.reserved if pool is None else self.memory - pool)
+        if self.definition or self.chip is None or self.name not in firmware.board.type_changes:
+            return replace(self, firmware=firmware)
+        changed = _load_changed_type(self.name, firmware)
+        if self.is_fully_specified:
+            return replace(changed, control_plane=self.control_plane)
+        # An imported board's Node has shown how much memory it has, and whether that is one pool.
+        return replace(self, firmware=firmware, chip=replace(self.chip, default_pins=changed.chip.default_pins))
 
 
 class BoardType(NodeType):
@@ -150,7 +159,8 @@ class BoardType(NodeType):
 
     def compute_labels(self) -> Mapping[str, str]:
         role = CONTROL_PLANE_LABEL if self.control_plane else WORKER_LABEL
-        return {**super().compute_labels(), BOARD_LABEL: self.name, role: "", "kube32.io/simulator": "true"}
+        system = {"kubernetes.io/os": BOARD_OS} if self.firmware.board.reports_system else {}
+        return {**super().compute_labels(), **system, BOARD_LABEL: self.name, role: "", "kube32.io/simulator": "true"}
 
 
 def get_builtin_node_types() -> dict[str, NodeType]:
@@ -161,8 +171,18 @@ def get_builtin_node_types() -> dict[str, NodeType]:
 @lru_cache
 def load_board_types() -> dict[str, NodeType]:
     """Load the built-in board types by name."""
-    tables = tomllib.loads(read_real_file(Path(__file__).with_name("boards.toml")).decode())
-    return {name: _BoardParser(name, table).parse() for name, table in tables.items()}
+    return {name: _BoardParser(name, table, is_builtin=True).parse() for name, table in _read_board_tables().items()}
+
+
+@lru_cache
+def _load_changed_type(name: str, firmware: Firmware) -> BoardType:
+    table = {**_read_board_tables()[name], **firmware.board.type_changes[name]}
+    return replace(_BoardParser(name, table, is_builtin=True).parse(), firmware=firmware)
+
+
+@lru_cache
+def _read_board_tables() -> dict[str, Any]:
+    return tomllib.loads(read_real_file(Path(__file__).with_name("boards.toml")).decode())
 
 
 @lru_cache
@@ -211,17 +231,18 @@ class _BoardParser:
     """Parser of one board definition. `parse` raises a ValueError that names the first invalid field."""
 
     _FIELDS = (
-        *("arch", "cores", "memory", "reserved", "control-plane-reserved", "psram", "sd", "labels"),
+        *("arch", "cores", "memory", "reserved", "control-plane-reserved", "psram", "sd", "flash", "labels"),
         *("pins", "input-pins", "adc"),
         *(peripheral.name for peripheral in ROUTED_PERIPHERALS.values()),
         *(f"{peripheral.name}-pin" for peripheral in PERIPHERALS.values() if peripheral.layout == "channel"),
     )
 
-    def __init__(self, name: str, table: Any) -> None:
+    def __init__(self, name: str, table: Any, *, is_builtin: bool = False) -> None:
+        self._is_builtin = is_builtin
         self._name = name
         self._table = table
 
-    def parse(self) -> NodeType:
+    def parse(self) -> BoardType:
         if not isinstance(self._table, dict):
             raise ValueError(f"{self._name}: must be a table; start each board with a line such as [my-board]")
         for key in self._table:
@@ -254,6 +275,7 @@ class _BoardParser:
             psram=memory if shared else self._parse_size("psram"),
             shared_pool=shared,
             sd=self._parse_size("sd"),
+            flash=self._parse_size("flash") or DEFAULT_FLASH,
             pins=pins,
             input_pins=self._parse_pins("input-pins", self._table.get("input-pins", [0])),
             adc={channel: pin for channel, pin in enumerate(adc_pins) if pin in pins},
@@ -309,7 +331,9 @@ class _BoardParser:
             if not re.fullmatch("[0-7]", number):
                 self._fail(f"{key}.{number}", "must be a bus number from 0 to 7")
             pins = buses[int(number)] = self._parse_pins(f"{key}.{number}", items)
-            if len(pins) not in (0, len(peripheral.pins)) or not offered.issuperset(pins):
+            # A few boards wire a bus to pins that pods cannot claim. In a user's file, that is more likely a mistake.
+            has_known_pins = self._is_builtin or offered.issuperset(pins)
+            if len(pins) not in (0, len(peripheral.pins)) or not has_known_pins:
                 amount = "two" if len(peripheral.pins) == 2 else len(peripheral.pins)
                 self._fail(f"{key}.{number}", f"must be {amount} of the board's pins, or [] for no default pins")
         return buses

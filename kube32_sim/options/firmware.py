@@ -1,8 +1,8 @@
 """The versions of kube32 that `--firmware` selects. `docs/reference/profiles.md#firmware` compares them."""
 
-from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 
+from kube32_sim.options.board import BASELINE_BOARDS, BOARDS_0_1, BOARDS_0_2, BoardRules
 from kube32_sim.options.board_api import RELEASE_0_2_API, BoardApi
 from kube32_sim.options.scheduling import BASELINE_SCHEDULING, RELEASE_0_2_SCHEDULING, SchedulingRules
 from kube32_sim.options.traits import KUBE32_TRAITS, Traits
@@ -27,7 +27,7 @@ class Firmware:
         sets_overhead: The server sets a new pod's `spec.overhead` to the memory that the Wasm runtime takes.
         uses_pod_port: Endpoints have the port on which a node serves all its pods. Only `--strict` imitates this.
         reports_condition_times: A Node's conditions have timestamps. Only `--strict` imitates their absence.
-        pod_memory: The allocatable memory of the board types for which it differs from `boards.toml`.
+        board: What its boards do and have.
     """
 
     name: str
@@ -42,7 +42,7 @@ class Firmware:
     sets_overhead: bool = False
     uses_pod_port: bool = False
     reports_condition_times: bool = False
-    pod_memory: Mapping[str, int] = field(default_factory=dict)
+    board: BoardRules = BASELINE_BOARDS
 
 
 BASELINE = Firmware("baseline", version="0.0.0", default_memory=16 * 1024)
@@ -57,13 +57,14 @@ RELEASE_0_1 = Firmware(
     sets_overhead=True,
     uses_pod_port=True,
     reports_condition_times=True,
-    pod_memory={"cardputer": 80 * 1024, "atoms3-lite": 80 * 1024},
+    board=BOARDS_0_1,
 )
 
 RELEASE_0_2 = replace(
     RELEASE_0_1,
     name="0.2",
     version="0.2.0",
+    board=BOARDS_0_2,
     api=RELEASE_0_2_API,
     scheduling=RELEASE_0_2_SCHEDULING,
     grace_period=None,

@@ -12,6 +12,9 @@ from kube32_sim.options.parsers import is_number
 DEFAULT_PROFILE = "kube32"  # also the profile of files that do not name one
 PROFILES = (DEFAULT_PROFILE, "kubernetes")
 
+ADDED_BOARDS = ("esp-mosaico", "atoms3r-cam")
+"""The boards that users may have defined in a board file before they were built in. Such a definition still applies."""
+
 BOARDS = (
     "generic",
     "cardputer",
@@ -22,7 +25,7 @@ BOARDS = (
     "esp32-s3-psram8",
     "esp32-c3",
     "esp32-c6",
-    # Add new boards here. A board's position determines the IP addresses of its nodes.
+    *ADDED_BOARDS,  # Append new boards to these. A board's position determines the IP addresses of its nodes.
     "linux",
 )
 """Names of the built-in node types. The boards are defined in `kubelet/boards.toml`."""
@@ -55,7 +58,7 @@ def read_board_file(path: Path | None) -> dict[str, Any]:
     except (ValueError, RecursionError) as error:
         raise OptionError(f"--board-file {path}: not valid TOML: {error}") from None
     for name in tables:
-        if name in BOARDS:
+        if name in BOARDS and name not in ADDED_BOARDS:
             raise OptionError(f"--board-file {path}: {name} is a built-in type; choose another name")
         if not re.fullmatch("[a-z0-9]([-a-z0-9]{0,48}[a-z0-9])?", name):
             raise OptionError(

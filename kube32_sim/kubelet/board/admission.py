@@ -7,9 +7,9 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 
 from kube32_sim.apimachinery.meta import get_annotations, get_nested
-from kube32_sim.apimachinery.quantity import parse_amount
+from kube32_sim.apimachinery.quantity import NANO, parse_amount, parse_nanos
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.requests import Amounts
+from kube32_sim.apis.core.pod.requests import Amounts, get_container_requests_or_limits
 from kube32_sim.apis.kube32.i2c_devices import I2C_DEVICE
 from kube32_sim.apis.kube32.memory import compute_charge, estimate_module_overhead, read_linear_memory, select_overhead
 from kube32_sim.apis.kube32.node_files import CARD_RESOURCE
@@ -28,6 +28,7 @@ from kube32_sim.kubelet.pods.ledger import ResourceLedger, build_out_of_resource
 from kube32_sim.kubelet.pods.transitions import reject_pod
 from kube32_sim.kubelet.pods.worker import PodWorker
 from kube32_sim.kubelet.state.grant import ResourceGrant
+from kube32_sim.kubelet.state.kubelet import PodEntry
 from kube32_sim.kubelet.state.pod import AdvanceResult, create_pod_state
 from kube32_sim.kubelet.state.rejection import (
     BUS_IN_USE,
@@ -41,13 +42,16 @@ from kube32_sim.kubelet.state.rejection import (
 def admit(worker: PodWorker, problems: StartProblems, context: NodeContext, now: float) -> AdvanceResult:
     """Start a pod's container or reject the pod. A board admits a pod again before each restart.
 
-    The first of these that fails decides: the pod limit, the board's resources, the container's environment, and its
-    module.
+    The first of these that fails decides: the pod limit, the CPU, the board's other resources, the container's
+    environment, and its module.
     """
-    pod = trim_pod_for_board(worker.pod)
+    firmware = context.rules.firmware
+    pod = trim_pod_for_board(worker.pod, runs_probes=firmware.board.runs_probes)
     runtime = worker.runtime
     state = worker.entry.state or create_pod_state(pod, now)
-    if worker.entry.state is None and context.rules.firmware.max_pods and (rejection := _check_pod_limit(context)):
+    if worker.entry.state is None and firmware.max_pods and (rejection := _check_pod_limit(context)):
+        return reject_pod(state, rejection, now)
+    if worker.entry.state is None and firmware.board.manages_cpu and (rejection := _check_cpu(worker.pod, context)):
         return reject_pod(state, rejection, now)
     if worker.entry.grant is None:
         grant = context.pods.ledger.check(
@@ -81,10 +85,39 @@ def _check_pod_limit(context: NodeContext) -> Rejection | None:
     """Return a rejection if the board has as many unfinished pods as it reports room for, counting those that wait."""
     # Read the limit from the Node, because an imported board may have another one, or none.
     limit = parse_amount(get_nested(context.status.node, "status.allocatable.pods"))
+    count = len(_list_admitted_pods(context))
+    return build_out_of_resource_rejection("pods", 1, count, limit) if 0 < limit <= count else None
+
+
+def _check_cpu(pod: JsonObject, context: NodeContext) -> Rejection | None:
+    """Return a rejection if a pod requests more CPU than the unfinished pods leave, counting those that wait."""
+    requested = _read_cpu_request(pod)
+    capacity = _parse_millicores(get_nested(context.status.node, "status.allocatable.cpu") or "0")
+    if not requested or not capacity:
+        return None
+    used = sum(_read_cpu_request(entry.cached.peek_object()) for entry in _list_admitted_pods(context))
+    if used + requested <= capacity:
+        return None
+    return build_out_of_resource_rejection("cpu", *map(_format_millicores, (requested, used, capacity)))
+
+
+def _list_admitted_pods(context: NodeContext) -> list[PodEntry]:
     active = (entry for entry in context.state.live_pods.values() if entry.is_active)
     # A board handles deletions first. A deleted pod that holds no resources has nothing to stop, so it does not count.
-    count = sum(entry.grant is not None or not entry.cached.terminating for entry in active)
-    return build_out_of_resource_rejection("pods", 1, count, limit) if 0 < limit <= count else None
+    return [entry for entry in active if entry.grant is not None or not entry.cached.terminating]
+
+
+def _read_cpu_request(pod: JsonObject) -> int:
+    amounts = map(get_container_requests_or_limits, pod["spec"]["containers"])
+    return sum(_parse_millicores(each["cpu"]) for each in amounts if "cpu" in each)
+
+
+def _parse_millicores(text: str) -> int:
+    return parse_nanos(text) * 1000 // NANO
+
+
+def _format_millicores(amount: int) -> str:
+    return f"{amount}m" if amount % 1000 else str(amount // 1000)
 
 
 class BoardLedger(ResourceLedger):

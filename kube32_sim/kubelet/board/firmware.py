@@ -7,6 +7,7 @@ from kube32_sim.apimachinery.meta import find_condition, get_annotations
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import kube32
 from kube32_sim.client import BLOBS, find_object
+from kube32_sim.kubelet.board.node import format_os_image
 from kube32_sim.kubelet.interface import NodeContext
 
 DOWNLOAD_SECONDS = 5.0
@@ -40,6 +41,7 @@ class FirmwareUpdater:
         self._node = context.status
         self._reboot = context.reboot
         self._state = context.state.firmware
+        self._reports_system = context.rules.firmware.board.reports_system
 
     @property
     def _condition(self) -> JsonObject:
@@ -134,7 +136,10 @@ class FirmwareUpdater:
         condition = {"type": kube32.FIRMWARE_CONDITION, "status": status, "reason": step, "message": message}
         if self._node.reports_times and status != self._condition.get("status"):
             condition["lastTransitionTime"] = self._clock.now_rfc3339()
-        await self._node.patch({"metadata": {"annotations": annotations}, "status": {"conditions": [condition]}})
+        changes: JsonObject = {"conditions": [condition]}
+        if self._reports_system and (version := annotations.get(kube32.FIRMWARE_VERSION)):
+            changes["nodeInfo"] = {"osImage": format_os_image(version)}
+        await self._node.patch({"metadata": {"annotations": annotations}, "status": changes})
         self._state.step_ends_at = self._state.booted_at = None
         if step in _EVENTS:
             self._node.record(*_EVENTS[step], message)

@@ -7,24 +7,28 @@ from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import kube32
 from kube32_sim.apis.core.node_state import MEMORY_FREE_ANNOTATION, MEMORY_RESOURCES, list_constant_resources
+from kube32_sim.apis.kube32.local_claims import CARD, FLASH
+from kube32_sim.apis.kube32.node_files import CARD_RESOURCE
 from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
 from kube32_sim.kubelet.node.objects import (
     NO_MEMORY_PRESSURE,
     READY,
     RESOURCE_ALIASES,
+    STORAGE_ANNOTATIONS,
     NodeBuilder,
     NodeCondition,
     format_amount,
     index_conditions_by_type,
 )
-from kube32_sim.kubelet.node_types import KIB, NodeType
+from kube32_sim.kubelet.node_types import BOARD_OS, KIB, NodeType
 from kube32_sim.version import KUBE32_VERSION
 
 # A board reports the MemoryPressure condition while it has fewer free bytes than this.
 MEMORY_PRESSURE_THRESHOLD = 24 * KIB
+_SDK = "ESP-IDF v6.1"
 _BOARD_INFO = {
     "kubeletVersion": KUBE32_VERSION,
-    "osImage": "ESP-IDF v6.1",
+    "osImage": _SDK,
     "kernelVersion": "FreeRTOS V10.5.1",
     "containerRuntimeVersion": "wasm3://0.5.0",
 }
@@ -37,6 +41,11 @@ _FACTORY_FIRMWARE = {
 }
 
 
+def format_os_image(version: str) -> str:
+    """Return the `nodeInfo.osImage` of a board that names its release there."""
+    return f"kube32 {version} ({_SDK})"
+
+
 class BoardNodeBuilder(NodeBuilder):
     """The `NodeBuilder` for boards. With `is_sparse`, it writes only the fields that a real board does."""
 
@@ -44,6 +53,7 @@ class BoardNodeBuilder(NodeBuilder):
 
     def __init__(self, node_type: NodeType, *, is_sparse: bool = False) -> None:
         super().__init__(node_type)
+        self._rules = node_type.firmware.board
         self.reports_times = not is_sparse or node_type.firmware.reports_condition_times
         self.reports_boot_id = not is_sparse
 
@@ -54,6 +64,10 @@ class BoardNodeBuilder(NodeBuilder):
         is_updated = annotations[kube32.FIRMWARE_SHA256] != _FACTORY_FIRMWARE[kube32.FIRMWARE_SHA256]
         updated_version = existing.get(kube32.FIRMWARE_VERSION) if is_updated else None
         annotations[kube32.FIRMWARE_VERSION] = updated_version or self.node_type.firmware.version
+        if self._rules.reports_storage and (chip := self.node_type.chip):
+            # The files of volumes are not measured, so all of the storage stays free.
+            size = format_amount(CARD_RESOURCE, chip.sd or chip.flash)
+            annotations |= zip(STORAGE_ANNOTATIONS, (CARD if chip.sd else FLASH, size, size), strict=True)
         if self.node_type.definition:
             annotations[BOARD_DEFINITION] = self.node_type.definition
         return annotations
@@ -69,6 +83,19 @@ class BoardNodeBuilder(NodeBuilder):
     def complete_status(self, status: JsonObject, name: str, node: JsonObject | None) -> None:
         status["daemonEndpoints"] = {"kubeletEndpoint": {"Port": 7000}}
         status["nodeInfo"] = _BOARD_INFO
+        if self._rules.reports_system:
+            version = self.build_annotations(get_annotations(node) if node else {})[kube32.FIRMWARE_VERSION]
+            status["nodeInfo"] = _BOARD_INFO | {
+                "osImage": format_os_image(version),
+                "containerRuntimeVersion": "wasm3://0.9.2",
+                "operatingSystem": BOARD_OS,
+                "architecture": self.node_type.arch,
+            }
+        if modules := self._rules.listed_modules:
+            status["images"] = [
+                {"names": [f"embedded/{module}@sha256:{digest}"], "sizeBytes": size}
+                for module, (size, digest) in modules.items()
+            ]
         if "FirmwareUpdate" not in index_conditions_by_type(node):
             status["conditions"].append(
                 {"type": "FirmwareUpdate", "status": "False", "reason": "UpToDate", "message": "firmware is up to date"}

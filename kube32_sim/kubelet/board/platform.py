@@ -30,20 +30,11 @@ from kube32_sim.options import KubeletRules
 class BoardPlatform(Platform):
     """A node that follows kube32's kubelet. An imported board may have no chip, and then has no firmware or modules."""
 
-    runtime_features = RuntimeFeatures(
-        WASM_ID_PREFIX,
-        runs_all_containers=False,
-        runs_probes=False,
-        reports_assumptions=False,
-        delays_volume_updates=False,
-        balances_requests=False,
-    )
     reports_unstarted_pods = False
     stops_finished_pods = False
     handles_deletions_first = True
     deletion_latency = 0.0
 
-    get_effective_pod = staticmethod(lifecycle.trim_pod_for_board)
     admit = staticmethod(admission.admit)
     advance = staticmethod(lifecycle.advance_on_board)
     restore_state = staticmethod(restore_board_state)
@@ -51,6 +42,14 @@ class BoardPlatform(Platform):
     def __init__(self, node_type: NodeType, rules: KubeletRules) -> None:
         self._node_type = node_type.with_firmware(rules.firmware)
         self.node_builder = BoardNodeBuilder(self._node_type, is_sparse=rules.writes_sparse_status)
+        self.runtime_features = RuntimeFeatures(
+            WASM_ID_PREFIX,
+            runs_all_containers=False,
+            runs_probes=rules.firmware.board.runs_probes,
+            runs_hooks=False,
+            reports_assumptions=False,
+            delays_volume_updates=False,
+        )
         self._rules = rules
 
     def create_ledger(self) -> ResourceLedger:
@@ -77,6 +76,9 @@ class BoardPlatform(Platform):
             return self._rules.pod_stop_latency
         # After a restart of the server, the board has long known the pods on which it has reported.
         return 0.0 if has_kubelet_status(pod) else self._rules.pod_start_latency
+
+    def get_effective_pod(self, pod: JsonObject) -> JsonObject:
+        return lifecycle.trim_pod_for_board(pod, runs_probes=self.runtime_features.runs_probes)
 
     def on_pod_update(self, worker: PodWorker, old: JsonObject) -> None:
         """Do nothing, because a board reads a pod's spec only when it starts the container."""
@@ -122,8 +124,9 @@ class BoardPlatform(Platform):
         return AdvanceResult(lifecycle.reboot_board(state, stopped_at, now, message=""))
 
     def generate_status(self, pod: JsonObject, state: PodState, host_ip: str, pod_ip: str) -> JsonObject:
-        status = generate_board_status(pod, state, host_ip, pod_ip)
-        return sparse_status.make_sparse(pod, state, status) if self._rules.writes_sparse_status else status
+        board = self._rules.firmware.board
+        status = generate_board_status(pod, state, host_ip, pod_ip, board)
+        return sparse_status.make_sparse(pod, state, status, board) if self._rules.writes_sparse_status else status
 
     def build_pod_annotations(self, pod: JsonObject, state: PodState, status: JsonObject) -> dict[str, str | None]:
         return sparse_status.build_id_annotation(pod, state, status) if self._rules.writes_sparse_status else {}

@@ -1,6 +1,6 @@
 """Reduce a pod's status to the fields that a real board writes, for `--strict`. All functions are pure.
 
-Follows `src/kubelet/kubelet.cpp` of kube32, whose baseline and release 0.1.0 write the same fields.
+Follows `src/kubelet/kubelet.cpp` of kube32. `BoardRules` names the fields that only newer releases write.
 """
 
 from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_nested, omit_fields
@@ -11,27 +11,28 @@ from kube32_sim.kubelet.runtime.container_ids import WASM_ID_PREFIX, format_cont
 from kube32_sim.kubelet.runtime.program import START_ERROR_EXIT_CODE
 from kube32_sim.kubelet.state.pod import STATUS_UNKNOWN, ContainerState, PodState
 from kube32_sim.kubelet.state.rejection import CAPABILITY_FAILURE, CONFIG_ERROR, IMAGE_ERROR
+from kube32_sim.options.board import BoardRules
 
 _OMITTED_FIELDS = ("qosClass", "podIPs", "hostIPs", "observedGeneration")
-_OMITTED_CONDITION_FIELDS = ("lastTransitionTime", "lastProbeTime", "observedGeneration")
+_OMITTED_CONDITION_FIELDS = ("lastProbeTime", "observedGeneration")
 _READINESS = ("Ready", "ContainersReady")
 _KUBELET_CONDITIONS = ("PodScheduled", "PodReadyToStartContainers", "Initialized", *_READINESS)
 
 
-def make_sparse(pod: JsonObject, state: PodState, full: JsonObject) -> JsonObject:
+def make_sparse(pod: JsonObject, state: PodState, full: JsonObject, rules: BoardRules) -> JsonObject:
     """Return a pod's full status as a real board would write it. None removes a field that `pod` has."""
     status = full | dict.fromkeys(_OMITTED_FIELDS)
     if not _has_run(state.containers[0]):
         status["startTime"] = get_nested(pod, "status.startTime")  # It outlasts an eviction.
     if containers := full.get("containerStatuses"):
-        status["containerStatuses"] = [_trim_container(container) for container in containers]
+        status["containerStatuses"] = [_trim_container(container, rules) for container in containers]
     if state.failure is not None and state.failure.reason in (IMAGE_ERROR, CAPABILITY_FAILURE):
         # A board writes no conditions here, so the scheduler's stays.
         conditions = [each for each in get_conditions(pod) if each.get("type") not in _READINESS]
     else:
         omitted = set(_KUBELET_CONDITIONS).difference(_list_condition_types(state))
         conditions = [
-            omit_fields(each, _OMITTED_CONDITION_FIELDS) if each.get("type") in _KUBELET_CONDITIONS else each
+            _trim_condition(each, rules) if each.get("type") in _KUBELET_CONDITIONS else each
             for each in full["conditions"]
             if each.get("type") not in omitted
         ]
@@ -57,10 +58,18 @@ def _list_condition_types(state: PodState) -> tuple[str, ...]:
     return _READINESS
 
 
-def _trim_container(full: JsonObject) -> JsonObject:
-    status = omit_fields(full, ("imageID", "containerID", "lastState"))
+def _trim_condition(full: JsonObject, rules: BoardRules) -> JsonObject:
+    has_time = rules.reports_ready_time and full["type"] == "Ready"
+    return omit_fields(
+        full, _OMITTED_CONDITION_FIELDS if has_time else (*_OMITTED_CONDITION_FIELDS, "lastTransitionTime")
+    )
+
+
+def _trim_container(full: JsonObject, rules: BoardRules) -> JsonObject:
+    status = omit_fields(full, ("containerID", "lastState"))
+    if not (rules.reports_image_ids and full.get("imageID")):
+        status = omit_fields(status, ("imageID", "image") if "terminated" in full["state"] else ("imageID",))
     if ended := get_nested(full, "state.terminated"):
-        del status["image"]
         status["state"] = {"terminated": omit_fields(ended, ("startedAt", "containerID"))}
     elif last := get_nested(full, "lastState.terminated"):
         status["lastState"] = {"terminated": omit_fields(last, ("containerID",))}
@@ -91,8 +100,9 @@ def with_container_id(pod: JsonObject) -> JsonObject:
 
 def _derive_usual_id(pod: JsonObject, status: JsonObject) -> str | None:
     """Return the ID of a container without a behavior, or None if the address shows that a real board may run it."""
-    simulated_address = addresses.format_node_ip(addresses.compute_node_cidr_index(pod["spec"].get("nodeName", "")))
-    if status.get("hostIP") != simulated_address:
+    node = pod["spec"].get("nodeName", "")
+    subnets = (addresses.compute_node_cidr_index(node, hashed=hashed) for hashed in (False, True))
+    if status.get("hostIP") not in map(addresses.format_node_ip, subnets):
         return None
     container = status["containerStatuses"][0]
     restarts = container.get("restartCount") or 0

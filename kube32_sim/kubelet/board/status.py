@@ -1,6 +1,7 @@
 """Generate the status of a pod on a board, as kube32's kubelet does."""
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.kube32.modules import find_module_source, get_image
 from kube32_sim.kubelet.pods.status import (
     build_addresses,
     build_base_status,
@@ -9,19 +10,31 @@ from kube32_sim.kubelet.pods.status import (
     build_container_status,
     build_waiting_state,
 )
+from kube32_sim.kubelet.runtime.container_ids import compute_digest
 from kube32_sim.kubelet.state.pod import EXIT_SIGKILL, PodState
 from kube32_sim.kubelet.state.rejection import CAPABILITY_FAILURE, IMAGE_ERROR, Rejection
+from kube32_sim.options.board import BoardRules
 
 
-def generate_board_status(pod: JsonObject, state: PodState, host_ip: str, pod_ip: str) -> JsonObject:
+def generate_board_status(pod: JsonObject, state: PodState, host_ip: str, pod_ip: str, rules: BoardRules) -> JsonObject:
     """Return the full status of a pod that `trim_pod_for_board` returned, with the kubelet's fields updated."""
     status = build_base_status(pod, state)
     if (rejection := state.blocked or state.failure) is not None:
         status |= _build_board_rejection(pod, state, rejection)
     else:
         status |= build_addresses(host_ip, pod_ip) | build_container_lists(pod, state)
+        if rules.reports_image_ids and status["containerStatuses"][0]["imageID"]:
+            status["containerStatuses"][0]["imageID"] = f"sha256:{_find_module_digest(pod, rules)}"
     status["conditions"] = build_conditions(pod, state)
     return status
+
+
+def _find_module_digest(pod: JsonObject, rules: BoardRules) -> str:
+    """Return the SHA-256 of a pod's module. It is made up unless the module is embedded or inline."""
+    source = find_module_source(pod)
+    if source.kind == "embedded" and source.name in rules.listed_modules:
+        return rules.listed_modules[source.name][1]
+    return source.name if source.kind == "inline" else compute_digest(get_image(pod))
 
 
 def has_transitioned(before: PodState | None, after: PodState) -> bool:

@@ -8,8 +8,9 @@ their ranges can collide.
 import zlib
 from collections.abc import Container
 
+from kube32_sim.kubelet.node_types import NodeType
 from kube32_sim.options import BOARDS, LINUX, NODE_PREFIX
-from kube32_sim.options.nodes import MAX_BOARDS_PER_TYPE
+from kube32_sim.options.nodes import ADDED_BOARDS, MAX_BOARDS_PER_TYPE
 
 BOARD_CIDR_COUNT = 32768  # /24 subnets in 10.128.0.0/9
 MACHINE_CIDR_COUNT = 16384  # /24 subnets in 100.64.0.0/10
@@ -19,11 +20,20 @@ _NODE_IP_COUNT = 256 * 250  # the addresses that `format_node_ip` can return
 _BOARD_PREFIXES = [NODE_PREFIX, *(f"{name}-" for name in BOARDS if name != LINUX)]
 
 
-def compute_node_cidr_index(name: str, *, linux: bool = False) -> int:
+def derive_node_ip(name: str, node_type: NodeType) -> str:
+    """Return the address of a simulated node."""
+    # A node may have been named after a type before that was built in. It must keep the address that it had then.
+    named_type = name.rstrip("0123456789").removesuffix("-")
+    is_namesake = named_type in ADDED_BOARDS and (named_type != node_type.name or bool(node_type.definition))
+    return format_node_ip(compute_node_cidr_index(name, hashed=is_namesake))
+
+
+def compute_node_cidr_index(name: str, *, linux: bool = False, hashed: bool = False) -> int:
     """Return a node's subnet index: 0 to 32767 for boards, and the next 16384 values for Linux nodes.
 
     Board types for which the first range has no room follow the Linux nodes.
     A node named `linux-N` counts as a Linux node even if `linux` is false.
+    With `hashed`, a board does not get the range of the type that its name starts with.
     """
     prefix = name.rstrip("0123456789")
     number = int(name[len(prefix) :][-9:] or 0)
@@ -31,7 +41,7 @@ def compute_node_cidr_index(name: str, *, linux: bool = False) -> int:
         return BOARD_CIDR_COUNT + number % MACHINE_CIDR_COUNT
     if linux:
         return BOARD_CIDR_COUNT + (zlib.crc32(prefix.encode()) + number) % MACHINE_CIDR_COUNT
-    if prefix in _BOARD_PREFIXES:
+    if prefix in _BOARD_PREFIXES and not hashed:
         first = _BOARD_PREFIXES.index(prefix) * MAX_BOARDS_PER_TYPE
         if first + MAX_BOARDS_PER_TYPE > BOARD_CIDR_COUNT:
             # Skip the Linux nodes, and one more range, because the last one before them is incomplete.

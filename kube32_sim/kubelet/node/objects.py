@@ -12,6 +12,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import kube32
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, get_runs_as
 from kube32_sim.apis.core.node_ttl import TTL_ANNOTATION
+from kube32_sim.apis.kube32.local_claims import STORAGE_MEDIUM
 from kube32_sim.apis.kube32.node_files import CARD_RESOURCE
 from kube32_sim.apis.kube32.peripherals import PERIPHERALS, PSRAM
 from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
@@ -27,6 +28,8 @@ _OPTIONAL_RESOURCES = frozenset(
 )
 BYTE_RESOURCES = ("memory", "ephemeral-storage", PSRAM, RESOURCE_ALIASES[PSRAM], CARD_RESOURCE)
 
+STORAGE_ANNOTATIONS = (STORAGE_MEDIUM, "kube32.io/storage-capacity", "kube32.io/storage-free")
+
 # The kubelet manages these annotations of its Node. It removes any that its node type does not set, because they may be
 # left over from a time when the Node had another type.
 _OWNED_ANNOTATIONS = (
@@ -35,6 +38,7 @@ _OWNED_ANNOTATIONS = (
     kube32.FIRMWARE_SLOT,
     kube32.FIRMWARE_STATE,
     BOARD_DEFINITION,
+    *STORAGE_ANNOTATIONS,
 )
 
 NodeCondition = tuple[str, str, str, str]  # type, status, reason and message
@@ -166,6 +170,8 @@ class NodeBuilder(ABC):
         # If the kind of node is the same, a client has added the foreign entries, and they stay. The exception is an
         # Unknown condition, which the node controller adds while the kubelet is silent.
         is_other_kind = (before.get("nodeInfo") or {}).get("osImage") != status["nodeInfo"]["osImage"]
+        if is_other_kind and "images" in before:
+            status.setdefault("images", None)
         for field in ("conditions", "addresses"):
             entries = before.get(field) or ()
             present = {item.get("type") for item in entries if is_other_kind or item.get("status") == "Unknown"}
@@ -173,7 +179,7 @@ class NodeBuilder(ABC):
         return status
 
     def _build_status(self, name: str, free: Mapping[str, int], node: JsonObject | None, now: float) -> JsonObject:
-        address = addresses.format_node_ip(addresses.compute_node_cidr_index(name))
+        address = addresses.derive_node_ip(name, self.node_type)
         status: JsonObject = {
             "capacity": self.format_resources(self.node_type.compute_capacity()),
             "addresses": [{"type": "InternalIP", "address": address}],

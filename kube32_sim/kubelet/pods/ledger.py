@@ -73,6 +73,6 @@ def _get_advertised_amount(node: JsonObject, name: str) -> int:
     return parse_amount((status.get("allocatable") or {}).get(name) or (status.get("capacity") or {}).get(name))
 
 
-def build_out_of_resource_rejection(name: str, requested: int, used: int, capacity: int) -> Rejection:
+def build_out_of_resource_rejection(name: str, requested: int | str, used: int | str, capacity: int | str) -> Rejection:
     numbers = f"requested: {requested}, used: {used}, capacity: {capacity}"
     return build_admission_rejection(f"OutOf{name}", f"Node didn't have enough resource: {name}, {numbers}")

@@ -28,6 +28,7 @@ class RuntimeFeatures(NamedTuple):
         id_prefix: The scheme of container IDs.
         runs_all_containers: Init containers and all regular containers run, and not only the first regular one.
         runs_probes: The kubelet executes probes, so the user must be told when their results are assumed.
+        runs_hooks: The kubelet executes postStart and preStop hooks.
         reports_assumptions: An assumption causes a NotSimulated Event, and can fail a task (`--on-unsimulated`).
         delays_volume_updates: A mounted ConfigMap or Secret changes at the pod's next sync instead of at once.
         balances_requests: A script's requests to a cluster IP are spread over the endpoints, as by kube-proxy.
@@ -36,6 +37,7 @@ class RuntimeFeatures(NamedTuple):
     id_prefix: str = PROVIDER
     runs_all_containers: bool = True
     runs_probes: bool = True
+    runs_hooks: bool = True
     reports_assumptions: bool = True
     delays_volume_updates: bool = True
     balances_requests: bool = True

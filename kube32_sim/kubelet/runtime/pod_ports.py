@@ -83,12 +83,12 @@ class PodPorts:
         """Tell the user which network probes are not sent, and which of a local program's handlers a board ignores."""
         name = record.attempt.name
         spec = self.cached.find_container(name)[0]
-        if not self.features.runs_probes:
-            if record.local_rule is not None and (notice := unsimulated.format_ignored_handlers_notice(spec)):
-                self.notices.add(name, "probes and hooks", notice)
-                self.wake()
-            return
-        for kind in get_args(ProbeKind):
+        if record.local_rule is not None and (
+            notice := unsimulated.format_ignored_handlers_notice(spec, self.features)
+        ):
+            self.notices.add(name, "probes and hooks", notice)
+            self.wake()
+        for kind in get_args(ProbeKind) if self.features.runs_probes else ():
             probe = spec.get(f"{kind}Probe")
             is_described = record.behavior is not None and kind in record.behavior.probes
             if probe and "exec" not in probe and not is_described and self.decide_probe(record, kind) is None:

@@ -12,7 +12,14 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apis.sim.annotations import is_job_or_hook_pod
 from kube32_sim.apis.sim.container_behaviors import GENERATED_NAME, ContainerBehavior
-from kube32_sim.kubelet.runtime.interface import ContainerKind, HookKind, ProbeKind, ProbeResult, get_hook
+from kube32_sim.kubelet.runtime.interface import (
+    ContainerKind,
+    HookKind,
+    ProbeKind,
+    ProbeResult,
+    RuntimeFeatures,
+    get_hook,
+)
 from kube32_sim.kubelet.runtime.records import AttemptRecord
 
 # This is the reason of the Events about what is not simulated, and of a container that fails because of that.
@@ -189,16 +196,20 @@ def format_request_notice(subject: str, obstacle: str) -> Notice:
     return Notice(f"its {subject} is not run: {obstacle}; by default it succeeds")
 
 
-def format_ignored_handlers_notice(spec: JsonObject) -> Notice | None:
+def format_ignored_handlers_notice(spec: JsonObject, features: RuntimeFeatures) -> Notice | None:
     """Say which of a container's probes and hooks a board ignores, or return None if it has none."""
-    subjects = [f"{kind} probe" for kind in get_args(ProbeKind) if spec.get(f"{kind}Probe")]
-    subjects += [f"{kind} hook" for kind in get_args(HookKind) if get_hook(spec, kind)]
+    subjects = [
+        f"{kind} probe" for kind in get_args(ProbeKind) if spec.get(f"{kind}Probe") and not features.runs_probes
+    ]
+    subjects += [f"{kind} hook" for kind in get_args(HookKind) if get_hook(spec, kind) and not features.runs_hooks]
     if not subjects:
         return None
     first, *others = subjects
+    ignored = "probes or hooks, so the container is ready whether or not its program responds"
+    if features.runs_probes:
+        ignored = "hooks"
     return Notice(
-        f"its {first} is not run{''.join(f', nor is its {other}' for other in others)}: boards run no probes or "
-        "hooks, so the container is ready whether or not its program responds",
+        f"its {first} is not run{''.join(f', nor is its {other}' for other in others)}: boards run no {ignored}",
         "use --profile kubernetes for Linux nodes",
     )
 

@@ -55,7 +55,11 @@ def is_reporting_usage(node: JsonObject) -> bool:
 
 
 def create_usage_reader(
-    objects: Iterable[JsonObject], labels_by_node: Mapping[str, Mapping[str, str]], *, only_declared: bool = False
+    objects: Iterable[JsonObject],
+    labels_by_node: Mapping[str, Mapping[str, str]],
+    *,
+    firmware: Firmware = BASELINE,
+    only_declared: bool = False,
 ) -> Callable[[JsonObject], PodUsage]:
     """Return a pure function that gives a pod's usage, until the ContainerBehaviors `objects` or the labels change.
 
@@ -64,7 +68,7 @@ def create_usage_reader(
     behaviors = BehaviorSet()
     behaviors.replace_all(objects)
     read_usage = _read_declared_usage if only_declared else simulate_pod_usage
-    return lambda pod: read_usage(pod, behaviors, labels_by_node.get(pod["spec"].get("nodeName", ""), {}))
+    return lambda pod: read_usage(pod, behaviors, labels_by_node.get(pod["spec"].get("nodeName", ""), {}), firmware)
 
 
 def simulate_pod_usage(
@@ -88,10 +92,12 @@ def simulate_pod_usage(
     return containers
 
 
-def _read_declared_usage(pod: JsonObject, behaviors: BehaviorSet, node_labels: Mapping[str, str]) -> PodUsage:
+def _read_declared_usage(
+    pod: JsonObject, behaviors: BehaviorSet, node_labels: Mapping[str, str], firmware: Firmware
+) -> PodUsage:
     containers = pod["spec"]["containers"]
     is_described = any(_find_described_usage(pod, container, behaviors, node_labels) for container in containers)
-    return simulate_pod_usage(pod, behaviors, node_labels) if is_described or _parse_overrides(pod) else {}
+    return simulate_pod_usage(pod, behaviors, node_labels, firmware) if is_described or _parse_overrides(pod) else {}
 
 
 def _find_described_usage(
@@ -107,7 +113,7 @@ def _compute_default_usage(
     """Return the usage of a running container, whose status is given, if no test has set it.
 
     On a Linux node it is idle, so that no autoscaler scales it up. On a board, it uses what it requests, and any
-    overhead that the firmware sets.
+    overhead that the firmware sets. If the firmware manages CPU, its CPU is idle there too.
     """
     resources = container.get("resources", {})
     amounts = resources.get("limits", {}) | resources.get("requests", {})
@@ -119,8 +125,10 @@ def _compute_default_usage(
     is_on_board = status.get("containerID", WASM_ID_PREFIX).startswith(WASM_ID_PREFIX)
     if is_on_board and firmware.sets_overhead:
         usage["memory"] = (usage["memory"] or firmware.default_memory) + read_overhead(pod["spec"])
+    if not is_on_board or firmware.board.manages_cpu:
+        usage["cpu"] = _IDLE_NANOCORES
     if not is_on_board:
-        usage |= {"cpu": _IDLE_NANOCORES, "memory": usage["memory"] // 2}
+        usage["memory"] //= 2
     elif is_wasm_container(pod, container):  # A board reserves a module's memory in full, so that much is in use.
         return usage
     limits = pod["spec"].get("resources", {}).get("limits", {}) | resources.get("limits", {})

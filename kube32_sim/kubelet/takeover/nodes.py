@@ -30,11 +30,14 @@ def resolve_node_type(
     """
     annotation = get_runs_as(node)
     name = get_node_type_name(node) if get_simulated_node_type(node) else annotation
-    if name is not None and name in node_types:
-        return node_types[name].with_role_of(node)
-    # The Node of a user-defined board holds its own definition, so it needs no board file.
-    if name == get_node_type_name(node) and (own_type := detect_node_type(node)):
+    named = node_types.get(name or "")
+    # The Node of a user-defined board holds its own definition, so it needs no board file. That definition also
+    # outranks a type of the same name that has been built in since.
+    is_in_board_file = named is not None and named.definition
+    if not is_in_board_file and name == get_node_type_name(node) and (own_type := detect_node_type(node)):
         return own_type
+    if named is not None:
+        return named.with_role_of(node)
     resources = format_runs_as_annotation(node, pods, strict=strict) if annotation is None else annotation
     return build_imported_type(resources, node)
 

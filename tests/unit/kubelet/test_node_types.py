@@ -10,6 +10,8 @@ from kube32_sim.kubelet.node import addresses
 from kube32_sim.kubelet.node.objects import build_lease, format_amounts
 from kube32_sim.kubelet.node_types import KIB, Chip, load_board_types
 from kube32_sim.kubelet.platforms import select_platform
+from kube32_sim.options.embedded_modules import RELEASE_0_2_MODULES
+from kube32_sim.options.firmware import get_firmware
 
 NAMES = sorted(load_board_types())
 C3 = load_board_types()["esp32-c3"]
@@ -35,6 +37,8 @@ def test_boards_offer_the_documented_peripherals() -> None:
         "esp32-s3-psram8": (31, 10, 2, 2),
         "esp32-c3": (8, 4, 1, 1),
         "esp32-c6": (21, 7, 1, 1),
+        "esp-mosaico": (18, 3, 1, 0),
+        "atoms3r-cam": (9, 6, 1, 1),
     }
     assert chip("cardputer").adc == {0: 1, 1: 2, 9: 10}
 
@@ -110,3 +114,30 @@ def test_lease_is_owned_by_its_node() -> None:
         "leaseDurationSeconds": 15,
         "renewTime": "1970-01-01T00:00:01.500000Z",
     }
+
+
+def test_memory_for_pods_under_release_0_2() -> None:
+    boards = {name: board.with_firmware(get_firmware("0.2")) for name, board in load_board_types().items()}
+    assert {name: board.compute_allocatable()["memory"] // KIB for name, board in boards.items()} == {
+        **dict.fromkeys(("cardputer", "atoms3-lite", "esp32", "esp32-s3", "esp32-c6"), 80),
+        "esp32-c3": 56,
+        "generic": 1580,
+        **dict.fromkeys(("s31-coreboard", "esp-mosaico"), 14392),
+        **dict.fromkeys(("atoms3r-cam", "esp32-s3-psram8"), 6200),
+    }
+
+
+@pytest.mark.parametrize(("firmware", "channels"), [("0.1", 4), ("0.2", 3)])
+def test_led_of_the_atom_takes_a_channel_only_in_release_0_2(firmware: str, channels: int) -> None:
+    board = load_board_types()["atoms3-lite"].with_firmware(get_firmware(firmware))
+    assert board.compute_capacity()["esp32.io/rmt-tx"] == channels
+
+
+def test_node_that_is_only_named_after_a_new_board_type_keeps_its_address() -> None:
+    boards = load_board_types()
+    assert addresses.derive_node_ip("esp-mosaico-0", boards["s31-coreboard"]) == "172.16.73.167"
+    assert addresses.derive_node_ip("esp-mosaico-0", boards["esp-mosaico"]) == "172.16.209.171"
+
+
+def test_boards_of_release_0_2_list_exactly_its_embedded_modules() -> None:
+    assert get_firmware("0.2").board.listed_modules.keys() == RELEASE_0_2_MODULES.keys()
