@@ -47,7 +47,7 @@ def plan_claim_binding(pod: JsonObject, claim: JsonObject, node: JsonObject) -> 
 
 
 def _select_medium(claim: JsonObject, node: JsonObject) -> str:
-    """Return the node's kind of storage. A node that does not say, such as a script, has what the claim asks for."""
+    """Return the node's kind of storage. Kestrel can select a node that reports none, which gets the claim's."""
     wants_card = claim["spec"].get("storageClassName") == local_claims.CARD_CLASS
     default = local_claims.CARD if wants_card else local_claims.FLASH
     return get_annotations(node).get(local_claims.STORAGE_MEDIUM) or default

@@ -44,7 +44,7 @@ class BoardNode(upstream.KubernetesNode):
 
     Attributes:
         modules: Its embedded modules, each with and without its digest, or None if the node does not list them.
-        medium: The kind of storage on which it keeps claims, or None if it does not say.
+        medium: The kind of storage on which it keeps claims, or None if it reports none, as before 0.2.0.
     """
 
     modules: frozenset[Module] | None

@@ -81,10 +81,16 @@ def filter_claim(cycle: SchedulingCycle) -> Iterator[Rejection]:
         yield Rejection(snapshot.select_all_nodes_except([claim.node]), REASON_CONFLICT)
     if medium := CARD if pod.needs_card else claim.medium:
         yield Rejection(snapshot.select_nodes(_has_other_medium, medium), f"node(s) lack the required {medium} storage")
+    elif pod.claim is not None and not claim.node:
+        yield Rejection(~snapshot.select_nodes(_has_storage), "Insufficient local storage")
 
 
 def _has_other_medium(node: BoardNode, medium: str) -> bool:
-    return node.medium not in (None, medium)
+    return node.medium != medium
+
+
+def _has_storage(node: BoardNode) -> bool:
+    return node.medium is not None
 
 
 def filter_units(cycle: SchedulingCycle) -> Iterator[Rejection]:

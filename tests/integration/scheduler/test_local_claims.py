@@ -15,9 +15,18 @@ kube32_only = pytest.mark.parametrize("env", ["kube32"], indirect=True)
 @pytest.fixture(params=["kube32", "kestrel"])
 async def env(make_env, request):
     env = await make_env(nodes=0, controllers="scheduler", firmware="0.2", scheduler_profile=request.param)
-    await add_node(env, "a", BOARD)
-    await add_node(env, "b", BOARD)
+    await add_board(env, "a", "flash")
+    await add_board(env, "b", "sd")
     return env
+
+
+async def add_board(env, name, medium):
+    await add_node(env, name, BOARD)
+    await set_medium(env, name, medium)
+
+
+async def set_medium(env, name, medium):
+    await env.client.patch(NODES, "", name, {"metadata": {"annotations": {"kube32.io/storage-medium": medium}}})
 
 
 async def create_claim(env, mode="ReadWriteOnce", **spec):
@@ -77,7 +86,7 @@ async def test_a_pod_waits_for_the_board_of_its_claim(env):
     expected = "0/1 nodes are available: 1 node(s) had volume node affinity conflict."
     assert await place_writer(env, "second") == expected
 
-    await add_node(env, "a", BOARD)
+    await add_board(env, "a", "flash")
     await env.wait(2)
     assert await node_of(env, "second") == "a"
 
@@ -119,8 +128,13 @@ async def test_a_volume_without_a_mount_needs_no_claim(env):
 
 @kube32_only
 async def test_a_claim_of_the_card_class_goes_to_a_board_with_a_card(env):
-    for name, medium in (("a", "flash"), ("b", "sd")):
-        await env.client.patch(NODES, "", name, {"metadata": {"annotations": {"kube32.io/storage-medium": medium}}})
     await create_claim(env, storageClassName="kube32-sd")
     assert await place_writer(env, "p") == "b"
     assert (await get_claim(env))["metadata"]["annotations"]["kube32.io/volume-medium"] == "sd"
+
+
+@kube32_only
+async def test_a_board_that_reports_no_storage_gets_no_claim(env):
+    await set_medium(env, "a", None)
+    await create_claim(env)
+    assert await place_writer(env, "p") == "b"
