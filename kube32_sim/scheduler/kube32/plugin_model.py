@@ -134,7 +134,8 @@ def read_pod(firmware: Firmware, obj: JsonObject, previous: PodInfo | None) -> P
 
 def _get_required_image(spec: JsonObject, annotations: Mapping[str, str]) -> str:
     """Return the image that a board runs, or "" if the pod brings a module for the boards that lack that image."""
-    image = str(next(iter(spec.get("containers") or ()), {}).get("image") or "")
+    containers = spec.get("containers")
+    image = str(containers[0].get("image") or "") if containers else ""
     has_fallback = kube32.WASM_BASE64 in annotations or kube32.WASM_SHA256 in annotations
     return "" if has_fallback and "@" not in image else image
 
