@@ -124,13 +124,18 @@ class CheckpointController(Controller):
         if any(own.get(key, value) != value for key, value in added.items()):
             return "", "spec.target.nodeSelector contradicts the pod's nodeSelector"
         unbound = {"metadata": pod["metadata"], "spec": spec | {"nodeSelector": own | added}}
-        constraints = cache.read_pod(unbound).requirements.spec
+        info = cache.read_pod(unbound)
+        constraints = info.requirements.spec
         if cache.model.counts_charges and source in cache.table.nodes:
             # Check the pod's charge whenever Kestrel would check it for a new pod that cannot use the source node.
             with cache.transaction():
                 cache.restrict_node(source, "the pod is leaving", ())
                 constraints = self._algorithm.decide(constraints).spec or constraints
-        scores, rejected = self._algorithm.evaluate(constraints, nodes)
+        with cache.transaction():
+            # kube32 does not count the moving pod as another replica, whose affinity and spread it would have to obey.
+            if self._algorithm.has_plugin_filters and (binding := cache.get_assigned_pod(info.key)):
+                cache.forget(binding)
+            scores, rejected = self._algorithm.evaluate(constraints, nodes)
         if not scores:
             return "", ", ".join(sorted(set(rejected.values()))) or "there is no other node"
         best = min(scores, key=lambda name: (-scores[name], name))

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kube32_sim.client import NODES, PODS
+from kube32_sim.client import CHECKPOINTS, EXPLANATIONS, NODES, PODS
 from tests.support.objects import AMPLE_RESOURCES, pod, with_metadata
 from tests.support.rules.scheduling import (
     add_node,
@@ -244,3 +244,28 @@ async def test_huge_requests_fit_nowhere(env):
     await add_node(env, "n", BOARD)
     assert await try_schedule(env, pod_requesting("p", {"cpu": "1e30"})) == "Insufficient cpu"
     assert await try_schedule(env, pod_requesting("p", {"memory": "1e30"})) == "Insufficient memory"
+
+
+async def test_why_names_every_resource_that_a_node_lacks(env):
+    await add_node(env, "n", BOARD)
+    await add_node(env, "tainted", BOARD | {"cpu": "2500m"}, spec={"taints": [TAINT]})
+    await place(env, pod_requesting("p", {"cpu": "3", "memory": "2Mi"}))
+    status = (await env.client.create(EXPLANATIONS, "", {"spec": {"pod": {"name": "p"}}}))["status"]
+    assert "not enough memory: the pod needs 2Mi, and node n comes closest with 1Mi free" in status["problems"]
+    assert "not enough cpu: the pod needs 3, and node n comes closest with 2 free" in status["problems"]
+
+
+@pytest.mark.parametrize(("has_peer", "phase"), [(False, "Completed"), (True, "Failed")])
+async def test_anti_affinity_blocks_a_move_only_for_another_pod(make_env, has_peer, phase):
+    env = await make_env(firmware="0.2")
+    for name in env.nodes:
+        await env.client.patch(NODES, "", name, {"metadata": {"labels": {"room": "a"}}})
+    echo = [container({"memory": "16Ki"}, image="wasm://embedded/echo")]
+    await place(env, web_pod("p", containers=echo, affinity={"podAntiAffinity": {REQUIRED: [web_term("room")]}}))
+    if has_peer:
+        await place(env, web_pod("peer", containers=echo, nodeName=env.nodes[0]))
+    await env.wait(5)
+    move = {"metadata": {"name": "move"}, "spec": {"podName": "p", "action": "Move"}}
+    await env.client.create(CHECKPOINTS, "default", move)
+    await env.wait(5)
+    assert (await env.client.get(CHECKPOINTS, "default", "move"))["status"]["phase"] == phase
