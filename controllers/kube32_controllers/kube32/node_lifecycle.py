@@ -117,21 +117,16 @@ def _plan_pod_actions(
         else:
             next_eviction = min(next_eviction, when)
             if traits.marks_lost_pods_not_ready:
-                actions += _plan_loss_of_readiness(pod, name, now)
+                actions += plan_loss_of_readiness(pod, f"node {name} has not renewed its Lease", format_rfc3339(now))
     return tuple(actions), next_eviction
 
 
-def _plan_loss_of_readiness(pod: JsonObject, node: str, now: float) -> tuple[Action, ...]:
-    """Return the update that takes a pod of an unreachable node out of its Services, if it still counts as ready."""
+def plan_loss_of_readiness(pod: JsonObject, message: str, now: str) -> tuple[Action, ...]:
+    """Return the update that takes a pod of a lost node out of its Services, if it still counts as ready."""
     ready = find_true_ready_condition(pod)
     if ready is None or is_terminating(pod):
         return ()
-    condition = ready | {
-        "status": "False",
-        "reason": "NodeNotReady",
-        "message": f"node {node} has not renewed its Lease",
-        "lastTransitionTime": format_rfc3339(now),
-    }
+    condition = ready | {"status": "False", "reason": "NodeNotReady", "message": message, "lastTransitionTime": now}
     return (build_pod_condition_update(pod, condition),)
 
 

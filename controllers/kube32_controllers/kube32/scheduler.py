@@ -21,8 +21,9 @@ from kube32_controllers.common.scheduler import (
     build_unschedulable_condition,
 )
 from kube32_controllers.common.util.pod_conditions import with_condition
-from kube32_controllers.common.util.unbinding import UNBIND, build_unbound_pod, may_unbind
+from kube32_controllers.common.util.unbinding import UNBIND, build_unbound_pod, is_daemon_pod, may_unbind
 from kube32_controllers.kube32.claim_binding import plan_claim_binding
+from kube32_controllers.kube32.node_lifecycle import plan_loss_of_readiness
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.apimachinery.meta import get_namespaced_name
 from kube32_sim.apimachinery.types import JsonObject
@@ -131,13 +132,14 @@ class Kube32Scheduler(BoardScheduler):
     def _plan_reclaim(self, pod: JsonObject, now: str) -> tuple[Action, ...]:
         """Return the actions that unbind a pod from a missing node and mark the pod as unschedulable.
 
-        Return no actions if the node exists, or if the pod is terminating or must stay on it.
+        Return no actions if the node exists, or if the pod is terminating or belongs to a DaemonSet. Any other pod
+        that must stay on the node only loses its readiness.
         """
         node = pod["spec"]["nodeName"]
         if node in self.cache.table.nodes or is_terminating(pod):
             return ()
         if not may_unbind(pod, keeps_tied_pods=self.keeps_tied_pods):
-            return ()
+            return () if is_daemon_pod(pod) else plan_loss_of_readiness(pod, f"node {node} does not exist", now)
         # kube32's message says why the pod, with its nodeName still set, fits on none of the existing nodes.
         spec = self.cache.read_pod(pod).requirements.spec
         pinned = replace(spec, request=spec.request._replace(node_name=node))

@@ -4,6 +4,7 @@ import pytest
 
 from kube32_sim.client import CHECKPOINTS, EXPLANATIONS, NODES, PODS
 from tests.support.objects import AMPLE_RESOURCES, pod, with_metadata
+from tests.support.rules.environment import condition
 from tests.support.rules.scheduling import (
     add_node,
     container,
@@ -238,6 +239,18 @@ async def test_the_pod_of_a_deleted_node_is_placed_again(env):
     await env.client.delete(NODES, "", "a")
     await env.wait(5)
     assert (await env.client.get(PODS, "default", "p"))["spec"]["nodeName"] == "b"
+
+
+async def test_a_stateful_pod_stays_on_a_deleted_node_but_is_no_longer_ready(env):
+    await add_node(env, "a", BOARD)
+    owner = {"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "db", "uid": "1", "controller": True}
+    await place(env, pod("db-0", ownerReferences=[owner]))
+    await patch_pod_status(env, "db-0", phase="Running", conditions=[{"type": "Ready", "status": "True"}])
+    await env.client.delete(NODES, "", "a")
+    await env.wait(5)
+    stored = await env.client.get(PODS, "default", "db-0")
+    assert stored["spec"]["nodeName"] == "a"
+    assert condition(stored, "Ready")["status"] == "False"
 
 
 async def test_huge_requests_fit_nowhere(env):
