@@ -153,7 +153,8 @@ def _list_middleware(profile: Profile, api: InProcessApi, faults: FaultMiddlewar
 def build_warning_rules(profile: Profile, scheduler: Scheduler | None) -> WarningRules:
     """Return the settings that decide which ignored fields get a warning, over HTTP and from a handle."""
     cache = None if scheduler is None else scheduler.cache
-    return WarningRules(load_algorithm(profile.scheduler), profile.firmware, strict=profile.api.strict, cache=cache)
+    algorithm = load_algorithm(profile.scheduler, profile.firmware)
+    return WarningRules(algorithm, profile.firmware, strict=profile.api.strict, cache=cache)
 
 
 def _list_inner_middleware(
