@@ -14,9 +14,11 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 
+from kube32_sim.options import get_firmware
 from tests.conformance.kube32.differences import find_mismatches
 from tests.conformance.kube32.recordings import load_recording, save_recording
 from tests.conformance.kube32.scenario import MODES, Play, Scenario, list_scenarios
+from tests.conformance.kube32.scenarios.random_constraints import play_random_constraints
 from tests.conformance.kube32.scenarios.random_decisions import DECISIONS_PER_CLUSTER, play_random_clusters
 from tests.conformance.kube32.server import WITHOUT_RETRIES, Facts, Server, Setup
 from tests.conformance.kube32.simulator import Simulator
@@ -80,7 +82,8 @@ def compare_random_decisions(build_server: BuildServer, firmware: str, count: in
     """Compare at least `count` scheduling decisions in clusters that no recording has."""
     first_seed = secrets.randbelow(10**9)
     seeds = range(first_seed, first_seed + -(-count // DECISIONS_PER_CLUSTER))
-    play = partial(play_random_clusters, seeds=seeds)
+    has_constraints = get_firmware(firmware).scheduling.honors_constraints
+    play = partial(play_random_constraints if has_constraints else play_random_clusters, seeds=seeds)
     real = play_on_new_server(build_server, WITHOUT_RETRIES, play)
     has_mismatches = False
     for mode in MODES:

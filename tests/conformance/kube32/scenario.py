@@ -15,6 +15,8 @@ type Play = Callable[[Server], None]
 MODES: tuple[Mode, ...] = ("default", "strict")
 STRICT_ONLY: tuple[Mode, ...] = ("strict",)
 _DEFAULT_SETUP = Setup()
+PARTLY_RECORDED = ("0.2",)
+"""The firmwares that have recordings only of the scenarios that name them."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -35,7 +37,7 @@ class Scenario:
         return f"{self.topic}.{self.play.__name__}"
 
     def applies_to(self, firmware: str) -> bool:
-        return self.firmwares is None or firmware in self.firmwares
+        return firmware not in PARTLY_RECORDED if self.firmwares is None else firmware in self.firmwares
 
 
 def scenario(
