@@ -32,7 +32,7 @@ MENTIONS: dict[str, set[str]] = {
     "kube32_sim/client/manifests.py": {"kubectl kustomize"},
     "kube32_sim/features/clock/external_kubelets.py": {"kube32-sim kubelet"},
     "kube32_sim/features/hints/kubectl_hints.py": {"kubectl top"},
-    "kube32_sim/features/preview/questions/drain.py": {"kubectl drain"},
+    "kube32_sim/features/preview/cluster_copy/draining.py": {"kubectl drain"},
     "kube32_sim/features/preview/warnings.py": {"kubectl drain"},
     "kube32_sim/features/strict/verbatim_writes.py": {"kubectl describe", "kubectl rollout"},
 }

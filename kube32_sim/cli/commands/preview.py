@@ -181,4 +181,4 @@ def run_preview(parsed: argparse.Namespace) -> int:
     # `asyncio.run` would format its result for its signal handler, which takes seconds for a large cluster.
     with closing(asyncio.new_event_loop()) as loop:
         state, manifests = loop.run_until_complete(read_input(parsed))
-    return asyncio.run(simulate(parsed, state, manifests, has_question=bool(list_questions(parsed))))
+    return asyncio.run(simulate(parsed, state, manifests))

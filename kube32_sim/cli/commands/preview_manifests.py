@@ -1,26 +1,21 @@
-"""Read the input of `kube32-sim preview`, and print its findings."""
+"""Read the input of `kube32-sim preview`."""
 
 import argparse
 import os
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 
 from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.output.terminal import print_stderr
 from kube32_sim.apis.core.node_state import MEMORY_FREE_ANNOTATION, get_runs_as, list_constant_resources
-from kube32_sim.cli.commands.output import write_stdout
-from kube32_sim.cli.failures import report_failure
 from kube32_sim.client.kubeconfig import find_access
 from kube32_sim.client.manifests import Manifest, read_manifests
 from kube32_sim.client.references import DEFAULT_NAMESPACE
-from kube32_sim.features.preview.output.placements import render
-from kube32_sim.features.preview.output.warnings import Verdict, format_warnings, summarize_warnings
-from kube32_sim.features.preview.results import MAX_NODE_RESULTS, Prediction, PreviewError
 from kube32_sim.features.preview.scheduling.profiles import choose_preview_profile, detect_profile, find_strict_conflict
 from kube32_sim.features.preview.source.reading import add_board_types, assume_pod_limits, read_cluster, read_file
 from kube32_sim.features.preview.source.state import ClusterState
-from kube32_sim.features.preview.warnings import Kind, PreviewWarning
+from kube32_sim.features.preview.warnings import Kind
 from kube32_sim.options import OptionError, ServeOptions, get_firmware
 from kube32_sim.options.firmware import RELEASE_0_1
 from kube32_sim.options.nodes import LINUX
@@ -127,37 +122,3 @@ async def _create_empty_cluster(parsed: argparse.Namespace, manifests: Sequence[
         reason = detect_profile(state.nodes)[1] if state.nodes else "it is the default, and the cluster has no nodes"
         print_stderr(f"Using --profile {profile.name} because {reason}")
     return state
-
-
-def wants_details(parsed: argparse.Namespace) -> bool:
-    return bool(parsed.output != "table")
-
-
-def check_output_size(parsed: argparse.Namespace, pods: int, nodes: int) -> None:
-    nodes = min(nodes, parsed.limit or nodes)
-    if wants_details(parsed) and pods * nodes > MAX_NODE_RESULTS:
-        raise PreviewError(
-            f"-o {parsed.output} is limited to {MAX_NODE_RESULTS} per-node results: "
-            f"{pods} pods on {nodes} nodes would produce {pods * nodes}; use -o table or --limit"
-        )
-
-
-def print_findings(output: str, verdict: Verdict, problems: Sequence[str], warnings: Iterable[PreviewWarning]) -> int:
-    """Print what follows an answer: the problems that make it no, and then the warnings. Return the exit status."""
-    if problems:
-        report_failure("\n".join(problems))
-        verdict = "no"
-    if output == "table":
-        lines = summarize_warnings(warnings, verdict)
-    else:
-        lines = [f"Warning: {text}" for text in format_warnings(warnings)]
-    for line in lines:
-        print_stderr(line)
-    return 1 if verdict == "no" else 0
-
-
-def print_prediction(parsed: argparse.Namespace, prediction: Prediction) -> int:
-    """Print a prediction and return the exit status."""
-    if prediction.placements or prediction.outcomes or not prediction.rejections:
-        write_stdout(render(prediction, parsed.profile, parsed.output))
-    return print_findings(parsed.output, "yes", prediction.list_all_problems(), prediction.warnings)

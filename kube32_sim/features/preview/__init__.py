@@ -4,15 +4,16 @@ Whether pods run depends on admission, the controllers, the scheduler and the ku
 would drift from the first, so a preview has none. It loads the cluster into a temporary simulator, the *copy*, does
 there what the user would do, and looks at the pods.
 
-What the user would do is a *plan*: a list of steps that add nodes, delete pods, change something or apply manifests.
+What the user would do is a *plan*: a list of steps, such as adding nodes, applying manifests or draining a node.
 `questions/plans/trial.py` carries one out, usually in a *trial*, after which the copy is restored. A capacity question
 is a search over plans. Arithmetic or the scheduler alone proposes the candidates, because trials are slow, and the plan
 that an answer prints is the one that was tried.
 
 A cluster's components race with each other, so one plan can have several outcomes. A `Timing` fixes how each race ends.
-A yes must hold under every timing that can matter, and a no names a race only if two outcomes have differed. The one
-exception is a rollout that also scales up its old pods, whose race `iter_rollout_races` infers from a single outcome.
+A yes must hold under every timing that can matter, and a no names a race only if `compare_timings` has seen two
+outcomes differ. The exception is a rollout that also scales up its old pods, whose race a single outcome shows.
 
+- `ask` is the way in: it takes a `Question`, and returns an `Answer`.
 - `source` reads the cluster, and `cluster_copy` runs the copy. To save time, its controllers skip objects at rest, and
   a kubelet starts only when one of its pods changes. `cluster/preview.py` assembles it.
 - `questions` has the plans and the searches, and `scheduling` runs the scheduler alone for them.

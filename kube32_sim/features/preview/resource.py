@@ -18,13 +18,11 @@ from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.virtual_resources import authorize_read
 from kube32_sim.client.manifests import Manifest, ManifestError, parse_manifests
+from kube32_sim.features.preview.ask import ask
 from kube32_sim.features.preview.cluster_copy.control_plane import ControlPlaneFactory
-from kube32_sim.features.preview.cluster_copy.opening import open_copy
 from kube32_sim.features.preview.output.placements import build_document
-from kube32_sim.features.preview.questions.apply.application import ApplyOptions
+from kube32_sim.features.preview.question import Apply, Question
 from kube32_sim.features.preview.questions.apply.manifests import check_manifests
-from kube32_sim.features.preview.questions.apply.prediction import predict
-from kube32_sim.features.preview.questions.board_overhead import apply_board_rules
 from kube32_sim.features.preview.results import MAX_NODE_RESULTS, Prediction, PreviewError
 from kube32_sim.features.preview.scheduling.profiles import find_strict_conflict
 from kube32_sim.features.preview.source.live import CapturedState, MayList
@@ -125,11 +123,17 @@ class PreviewResource:
     async def _simulate(self, request: _PreviewRequest, captured: CapturedState, max_pods: int) -> Prediction:
         """Predict with a copy of the cluster, which is garbage on return and so never reaches an older generation."""
         state = self._add_settings(await offload(captured.decode), request)
-        if request.strict or self._firmware.has_constant_memory:
-            state = await offload(partial(apply_board_rules, state, strict=request.strict, firmware=self._firmware))
-        factory = self._control_plane_factory
-        async with open_copy(state, request.profile, factory, request.manifests, max_pods) as cluster:
-            return await predict(cluster, request.manifests, ApplyOptions(details=True, limit=request.limit))
+        question = Question(
+            topic=Apply(details=True, limit=request.limit),
+            manifests=request.manifests,
+            profile=request.profile,
+            strict=request.strict,
+            firmware=self._firmware,
+            max_pods=max_pods,
+        )
+        finding = (await ask(state, question, self._control_plane_factory)).finding
+        assert isinstance(finding, Prediction)
+        return finding
 
     def _add_settings(self, state: ClusterState, request: _PreviewRequest) -> ClusterState:
         config = self._scheduler_config if request.profile == self._profile.scheduler else None

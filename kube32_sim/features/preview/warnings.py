@@ -8,7 +8,10 @@ A check records what it finds, without regard to how much else is printed. `outp
 
 from collections.abc import Iterable, Iterator
 from enum import Enum, auto
-from typing import NamedTuple
+from typing import Literal, NamedTuple
+
+Verdict = Literal["yes", "no", "number"]
+"""The form of an answer. A number, such as that of `--how-many`, can be wrong in both directions."""
 
 
 class Severity(Enum):

@@ -245,17 +245,18 @@ class ClusterCopy:
     @asynccontextmanager
     async def trial(
         self,
-        failed_nodes: Collection[str] = (),
         *,
         watched_pods: Collection[str] = (),
         watched_job: Workload | None = None,
         without_pods: Collection[str] = (),
         keep_warnings: bool = False,
+        starts_controllers: bool = True,
     ) -> AsyncIterator[Experiment]:
         """Run an experiment, and then restore the objects and the scheduler's state. Trials can be nested.
 
         See `RunScope` for the arguments. The watched pods start again from the beginning, in their order, and
         `without_pods` are gone by then. The trial's warnings are discarded with it, unless `keep_warnings` is set.
+        A trial that begins with `silence_kubelets` saves time without `starts_controllers`, since that restarts them.
         """
         await self._stop()
         log = ChangeLog(self.store, self.scheduler.algorithm)
@@ -265,9 +266,8 @@ class ClusterCopy:
         down_nodes = set(self.loaded.down_nodes)
         once_available = set(self.backends.once_available)
         outer = self.scope
-        self.scope = replace(outer, failed_nodes=failed_nodes, watched_pods=watched_pods, watched_job=watched_job)
+        self.scope = replace(outer, watched_pods=watched_pods, watched_job=watched_job)
         self._experiments.append(experiment)
-        experiment.outages.update(self.backends.list_confined_to(failed_nodes))
         with self.scheduler.checkpoint():
             for key in without_pods:
                 await self.store.delete(PODS, key, lambda current: None)
@@ -278,7 +278,8 @@ class ClusterCopy:
                     await self.put(PODS, key, {**pod, "status": {"phase": "Pending", **claims}})
             # Start the controllers before the caller changes anything. When they start, they ignore objects at rest,
             # so they notice a change only through its watch event.
-            await self.catch_up()
+            if starts_controllers:
+                await self.catch_up()
             yield experiment
             await self._stop()
             self.scope = outer
@@ -292,6 +293,13 @@ class ClusterCopy:
         self.loaded.down_nodes = down_nodes
         self.backends.once_available = once_available
         self._deferred.clear()
+
+    async def silence_kubelets(self, nodes: Collection[str]) -> None:
+        """Stop the kubelets of nodes until the trial ends, and start the controller that notices that."""
+        await self._stop()
+        self.scope = replace(self.scope, failed_nodes=frozenset(nodes))
+        self.experiment.outages.update(self.backends.list_confined_to(nodes))
+        await self.catch_up()
 
     async def _restore(self, undo: dict[tuple[GroupResource, str], StoredObject | None]) -> None:
         for (group_resource, key), old in undo.items():

@@ -9,6 +9,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.preview.output.placements import NONE, Row, abbreviate_names
 from kube32_sim.features.preview.output.steps import serialize_steps
 from kube32_sim.features.preview.questions.explain.explanation import Explanation
+from kube32_sim.features.preview.questions.explain.trials import Suggestion
 from kube32_sim.features.preview.questions.plans.steps import ApplyManifests, ProposedChange
 from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
 
@@ -30,14 +31,14 @@ def _format_explanation(explanation: Explanation, *, wide: bool) -> list[str]:
     lines = [f"{name} does not fit: {escape_unprintable(explanation.placement.note or explanation.placement.message)}"]
     if not explanation.is_created:
         return [*lines, "No changes were tried, because the pod would not be created."]
-    if explanation.changes:
-        return [*lines, "", *_format_changes(explanation.changes, wide=wide)]
-    if explanation.change_pair:
+    if explanation.suggestions:
+        return [*lines, "", *_format_changes(explanation.suggestions, wide=wide)]
+    if explanation.pair:
         return [
             *lines,
             "No single change helps. The pod fits with both of these changes:",
             "",
-            *_format_changes(explanation.change_pair, wide=wide),
+            *_format_changes([explanation.pair], wide=wide),
         ]
     return [*lines, _NOT_TRIED, "No single change helps, and no pair of changes was found."]
 
@@ -50,22 +51,28 @@ def _format_headroom(explanation: Explanation) -> list[str]:
     return ["", *format_table(rows)]
 
 
-def _format_changes(changes: Sequence[ProposedChange], *, wide: bool) -> list[str]:
+def _format_changes(suggestions: Sequence[Suggestion], *, wide: bool) -> list[str]:
     rows: list[Row] = [("CHANGE", "FROM", "TO", "FITS ON", *(["OBJECT", "FIELD"] if wide else []))]
-    for change in changes:
-        nodes = ", ".join(change.nodes) if wide else abbreviate_names(change.nodes)
-        if len(change.nodes) > 1 and not wide:
-            nodes = f"{len(change.nodes)} nodes: {nodes}"
-        if change.victims:
-            nodes += f", evicting {abbreviate_names(change.victims)}"
-        if change.still_pending:
-            nodes += f"; helps {change.helped} of {change.helped + change.still_pending} pending replicas"
-        extra = [change.target, change.field or NONE] if wide else []
-        rows.append((change.text, _format_value(change.before), _format_value(change.after), nodes, *extra))
+    for suggestion in suggestions:
+        effect = _describe_effect(suggestion, wide=wide)
+        for change in suggestion.changes:
+            extra = [change.target, change.field or NONE] if wide else []
+            rows.append((change.text, _format_value(change.before), _format_value(change.after), effect, *extra))
     lines = format_table(rows)
-    if any(isinstance(step, ApplyManifests) for step in changes[0].plan):
+    if any(isinstance(step, ApplyManifests) for step in suggestions[0].plan):
         lines += ["", "Apply the manifests only after your changes."]
     return lines
+
+
+def _describe_effect(suggestion: Suggestion, *, wide: bool) -> str:
+    text = ", ".join(suggestion.nodes) if wide else abbreviate_names(suggestion.nodes)
+    if len(suggestion.nodes) > 1 and not wide:
+        text = f"{len(suggestion.nodes)} nodes: {text}"
+    if suggestion.victims:
+        text += f", evicting {abbreviate_names(suggestion.victims)}"
+    if suggestion.still_pending:
+        text += f"; helps {suggestion.helped} of {suggestion.helped + suggestion.still_pending} pending replicas"
+    return text
 
 
 def _format_value(value: Any) -> str:
@@ -89,23 +96,27 @@ def build_document(explanation: Explanation) -> JsonObject:
             for limit in explanation.limits
         ]
     else:
-        status["changes"] = list(map(_serialize_change, explanation.changes))
-        status["pair"] = list(map(_serialize_change, explanation.change_pair))
+        status["changes"] = _serialize_changes(explanation.suggestions)
+        status["pair"] = _serialize_changes([explanation.pair] if explanation.pair else [])
     pod = placement.pod
     spec = {"profile": explanation.profile, "pod": pod.name, "namespace": pod.namespace}
     return {"apiVersion": "sim.kube32.io/v1alpha1", "kind": "PlacementExplanation", "spec": spec, "status": status}
 
 
-def _serialize_change(change: ProposedChange) -> JsonObject:
+def _serialize_changes(suggestions: Sequence[Suggestion]) -> list[JsonObject]:
+    return [_serialize_change(change, suggestion) for suggestion in suggestions for change in suggestion.changes]
+
+
+def _serialize_change(change: ProposedChange, suggestion: Suggestion) -> JsonObject:
     obj: JsonObject = {"kind": change.kind, "object": change.target}
     if change.field:
         obj["field"] = change.field
-    obj |= {"from": change.before, "to": change.after, "nodes": list(change.nodes), "text": change.text}
-    obj["steps"] = serialize_steps(change.plan)
+    obj |= {"from": change.before, "to": change.after, "nodes": list(suggestion.nodes), "text": change.text}
+    obj["steps"] = serialize_steps(suggestion.plan)
     if change.moved_pod:
         obj["move"] = change.moved_pod
-    if change.victims:
-        obj["victims"] = list(change.victims)
-    if change.still_pending:
-        obj |= {"helped": change.helped, "stillPending": change.still_pending}
+    if suggestion.victims:
+        obj["victims"] = list(suggestion.victims)
+    if suggestion.still_pending:
+        obj |= {"helped": suggestion.helped, "stillPending": suggestion.still_pending}
     return obj

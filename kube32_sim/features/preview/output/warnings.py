@@ -5,13 +5,9 @@ import sys
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from itertools import chain, zip_longest
-from typing import Literal
 
 from kube32_sim.apimachinery.output.terminal import format_names
-from kube32_sim.features.preview.warnings import Kind, PreviewWarning, Severity
-
-Verdict = Literal["yes", "no", "number"]
-"""The form of an answer. A number, such as that of `--how-many`, can be wrong in both directions."""
+from kube32_sim.features.preview.warnings import Kind, PreviewWarning, Severity, Verdict
 
 MAX_NAMES = 3  # names listed in a message before "and N more"
 MAX_WARNING_LINES = 4  # not counting the reasons, the server's warnings and the closing line

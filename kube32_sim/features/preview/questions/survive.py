@@ -1,38 +1,28 @@
-"""Answer `--survive`: fail each node or zone in the copy, and find the pods that do not run again elsewhere.
-
-A failed node stops sending heartbeats. The controllers notice, taint it, evict its pods and replace them, and the node
-remains in the cluster throughout. DaemonSet pods and static pods are lost with their node.
-"""
+"""Answer `--survive`: fail each node or zone in the copy, and find the pods that do not run again elsewhere."""
 
 from collections import Counter, defaultdict
 from collections.abc import AsyncIterator, Callable, Collection, Hashable, Iterable, Sequence
 from dataclasses import dataclass
 
-from kube32_controllers.upstream.node_lifecycle import TAINT_INTERVAL
-from kube32_controllers.upstream.node_zones import ZoneRateLimiter
-
-from kube32_sim.apimachinery.group_resources import BUDGETS, NODES, PODS
+from kube32_sim.apimachinery.group_resources import BUDGETS
 from kube32_sim.apimachinery.meta import get_controller_of, get_labels, get_name, get_namespaced_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.node_state import is_node_ready
-from kube32_sim.apis.core.pod.state import is_active, is_ready
-from kube32_sim.apis.core.taints import compute_tolerated_seconds
+from kube32_sim.apis.core.pod.state import is_ready
 from kube32_sim.features.preview.accounting.control_plane_hosts import ControlPlaneHosts
 from kube32_sim.features.preview.accounting.new_pods import is_attached_to_one_node, list_persistent_volumes
-from kube32_sim.features.preview.cluster_copy.pod_roles import is_mirror_pod, is_tied_to_node, list_budgets
-from kube32_sim.features.preview.cluster_copy.running import RETRY_PERIOD, ClusterCopy
+from kube32_sim.features.preview.cluster_copy.node_failures import list_movable_pods
+from kube32_sim.features.preview.cluster_copy.pod_roles import is_mirror_pod, list_budgets
+from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.questions.displacement import DisplacementCheck
 from kube32_sim.features.preview.questions.equal_nodes import fingerprint_nodes
+from kube32_sim.features.preview.questions.plans.steps import FailNodes
+from kube32_sim.features.preview.questions.plans.trial import carry_out
 from kube32_sim.features.preview.results import PreviewError
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Kind, Warnings
 from kube32_sim.scheduler.cache import ZONE_LABEL
 
 NODE = "node"
-# A silent node is tainted within this many seconds, even at the slowest eviction rate.
-DETECTION_PERIOD = 120.0
-# A pod that tolerates a failed node for more than this many seconds counts as stranded.
-MAX_TOLERATION = 3600
 
 
 @dataclass(frozen=True, slots=True)
@@ -167,32 +157,19 @@ async def iter_failures(
 
 
 async def _fail_nodes(
-    cluster: ClusterCopy, check: DisplacementCheck, nodes: Collection[str], pods: Sequence[JsonObject]
+    cluster: ClusterCopy, check: DisplacementCheck, nodes: Sequence[str], pods: Sequence[JsonObject]
 ) -> list[str]:
     """Fail the `nodes` of these `pods` in a trial, and return the keys of the pods that do not run again."""
     if not pods and not cluster.backends.list_confined_to(nodes):
         return []
-    async with cluster.trial(frozenset(nodes), keep_warnings=True):
+    async with cluster.trial(keep_warnings=True, starts_controllers=False):
         _note_attached_volumes(cluster, pods)
-        await _wait_for_recovery(cluster, nodes, pods)
-        unevicted = _list_unevicted_pods(cluster, pods) if cluster.is_upstream and len(nodes) > 1 else []
-        cluster.warnings.add(Kind.EVICTIONS_STOPPED, unevicted)
+        unevicted = (await carry_out(cluster, [FailNodes(nodes)])).unevicted
         stranded = list(dict.fromkeys((*await check.find_stranded_pods(pods, nodes), *unevicted)))
     if cluster.is_upstream:
         bare = (get_namespaced_name(pod) for pod in pods if get_controller_of(pod) is None)
         cluster.warnings.add(Kind.POD_NOT_RECREATED, (key for key in bare if key in stranded))
     return stranded
-
-
-def _list_unevicted_pods(cluster: ClusterCopy, pods: Iterable[JsonObject]) -> list[str]:
-    """Return the keys of the pods in whose zone so many nodes have failed that Kubernetes stops its evictions.
-
-    It still empties the first nodes that it misses, also in the copy. But in a cluster, those can be any.
-    """
-    zones = ZoneRateLimiter(TAINT_INTERVAL)
-    for stored in cluster.store.list(NODES):
-        zones.observe(stored.name, stored.get_object(), ready=is_node_ready(stored.get_object()))
-    return [get_namespaced_name(pod) for pod in pods if not zones.would_taint(pod["spec"]["nodeName"])]
 
 
 def _group_static_pods(state: ClusterState) -> list[list[JsonObject]]:
@@ -217,48 +194,3 @@ def _note_attached_volumes(cluster: ClusterCopy, pods: Iterable[JsonObject]) -> 
     for pod in pods:
         if any(is_attached_to_one_node(cluster.store, item) for item in list_persistent_volumes(cluster.store, pod)):
             cluster.warnings.add(Kind.VOLUME_DETACH, get_namespaced_name(pod))
-
-
-def list_movable_pods(cluster: ClusterCopy, nodes: Iterable[str]) -> list[JsonObject]:
-    pods = (pod.get_object() for node in nodes for pod in cluster.store.list_by_field(PODS, "spec.nodeName", node))
-    return [pod for pod in pods if is_active(pod) and not is_tied_to_node(pod)]
-
-
-async def _wait_for_recovery(cluster: ClusterCopy, nodes: Collection[str], pods: Sequence[JsonObject]) -> None:
-    """Let the controllers evict and replace the `pods` of the failed `nodes`."""
-    tolerated = (item.get("tolerationSeconds") or 0 for pod in pods for item in pod["spec"].get("tolerations") or ())
-    longest = min(max(tolerated, default=0), MAX_TOLERATION)
-    await cluster.settle(DETECTION_PERIOD + longest, until=lambda: not list_movable_pods(cluster, nodes))
-    for pod in list_movable_pods(cluster, nodes) if cluster.is_upstream else ():
-        if compute_tolerated_seconds(pod, "node.kubernetes.io/unreachable", "") > MAX_TOLERATION:
-            cluster.warnings.add(Kind.FAILURE_TOLERATED, get_namespaced_name(pod))
-        else:
-            cluster.warnings.add(Kind.EVICTIONS_STOPPED, get_namespaced_name(pod))
-    # An evicted pod on a failed node stays Terminating, because no kubelet confirms that it has stopped. A ReplicaSet
-    # replaces it anyway. For the controllers that wait, delete it, as an administrator would.
-    for pod in pods:
-        stored = cluster.store.get_by_uid(pod["metadata"]["uid"])
-        if stored is not None and stored.deleting and _waits_for_deletion(cluster, pod):
-            await cluster.store.delete(PODS, stored.key, lambda current: None)
-            if (get_controller_of(pod) or {}).get("kind") != "ReplicaSet":
-                cluster.warnings.add(Kind.FENCING_ASSUMED, stored.key)
-    if denied := cluster.experiment.log.denied_by_quota:
-        # A quota stops charging for a terminating pod when its grace period ends.
-        grace_periods = (pod["spec"].get("terminationGracePeriodSeconds", 30) for pod in pods)
-        await cluster.settle(min(max(grace_periods), MAX_TOLERATION) + RETRY_PERIOD)
-        cluster.warnings.add(Kind.QUOTA_DELAY, sorted(workload.display_name for workload in denied))
-    await cluster.settle()
-
-
-def _waits_for_deletion(cluster: ClusterCopy, pod: JsonObject) -> bool:
-    """Return whether a pod's controller replaces it only after it is gone."""
-    reference = get_controller_of(pod)
-    if reference is None:
-        return False
-    owner = cluster.store.get_by_uid(reference["uid"])
-    return (
-        owner is None
-        or cluster.has_absent_controller(pod)
-        or reference["kind"] == "StatefulSet"
-        or owner.get_object()["spec"].get("podReplacementPolicy") == "Failed"
-    )

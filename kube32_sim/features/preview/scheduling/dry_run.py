@@ -37,6 +37,13 @@ class BoundPod(NamedTuple):
     ignored: Sequence[FieldProblem] = ()
 
 
+class Batch(NamedTuple):
+    """The pods that got room, and the others, each with the rejection that `schedule` returns."""
+
+    placed: list[BoundPod]
+    refused: list[tuple[JsonObject, str]]
+
+
 class DryRunScheduler:
     """A scheduling algorithm, and the kubelets' resource ledgers, with hypothetical pods.
 
@@ -109,6 +116,19 @@ class DryRunScheduler:
         pod = BoundPod(obj, best[1].name, self.cache.new_pod(spec))
         self.add(pod)
         return pod
+
+    def schedule_in_turn(self, pods: Iterable[JsonObject], *, max_refused: int | None = 1) -> Batch:
+        """Schedule pods like `schedule`, and stop once `max_refused` of them have got no room."""
+        batch = Batch([], [])
+        for obj in pods:
+            result = self.schedule(obj)
+            if isinstance(result, BoundPod):
+                batch.placed.append(result)
+                continue
+            batch.refused.append((obj, result))
+            if len(batch.refused) == max_refused:
+                break
+        return batch
 
     def add(self, pod: BoundPod) -> None:
         self.cache.assume(pod.entry, pod.node)

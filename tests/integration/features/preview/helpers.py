@@ -10,7 +10,7 @@ from kube32_sim.cluster.engine import Engine
 from kube32_sim.cluster.preview import PreviewControlPlane
 from kube32_sim.features.preview.cluster_copy.opening import open_copy
 from kube32_sim.features.preview.questions.apply.application import ApplyOptions
-from kube32_sim.features.preview.questions.apply.prediction import predict
+from kube32_sim.features.preview.questions.prediction import predict
 from kube32_sim.features.preview.results import CandidatePod, Prediction
 from kube32_sim.features.preview.scheduling.profiles import create_dry_run
 from kube32_sim.features.preview.source.state import ClusterState

@@ -6,7 +6,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.cluster.preview import PreviewControlPlane
 from kube32_sim.features.preview.cluster_copy.opening import open_copy
 from kube32_sim.features.preview.questions.apply.containers import check_containers
-from kube32_sim.features.preview.questions.apply.prediction import predict
+from kube32_sim.features.preview.questions.prediction import predict
 from kube32_sim.features.preview.results import CandidatePod
 from kube32_sim.features.preview.scheduling.boards import release_pods
 from kube32_sim.features.preview.scheduling.profiles import create_dry_run

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from kube32_sim.cli.commands import preview_manifests
+from kube32_sim.cli.commands import preview_simulation
 from kube32_sim.kestrel.operations import count_steps
 from tests.integration.features.preview.helpers import machine, status_of, web
 from tests.support import objects
@@ -96,7 +96,7 @@ def test_missing_or_invalid_nodes_file_exits_with_1(files: Path, preview) -> Non
 
 
 def test_json_output_rejects_too_many_node_results(preview, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(preview_manifests, "MAX_NODE_RESULTS", 2)
+    monkeypatch.setattr(preview_simulation, "MAX_NODE_RESULTS", 2)
     result = preview("-f", "app.yaml", "--nodes", "nodes.yaml", "-o", "json")
     assert result.exit_code == 1
     assert "per-node results: 3 pods on 1 nodes would produce 3" in result.stderr
@@ -118,7 +118,7 @@ def test_limit_shows_only_best_nodes(files: Path, preview, monkeypatch: pytest.M
     result = preview(*arguments, "-o", "yaml")
     assert result.exit_code == 0
     assert "*id" not in result.stdout
-    monkeypatch.setattr(preview_manifests, "MAX_NODE_RESULTS", 3)
+    monkeypatch.setattr(preview_simulation, "MAX_NODE_RESULTS", 3)
     assert preview(*arguments, "-o", "wide", "--limit", "1").exit_code == 0
     result = preview(*arguments, "-o", "wide")
     assert result.exit_code == 1

@@ -70,9 +70,9 @@ def test_equal_standalone_pods_share_one_run_and_its_result(failing_preview, mon
     watched = []
     trial = ClusterCopy.trial
 
-    def record_trial(cluster, failed_nodes=(), **options):
+    def record_trial(cluster, **options):
         watched.extend(options.get("watched_pods", ()))
-        return trial(cluster, failed_nodes, **options)
+        return trial(cluster, **options)
 
     monkeypatch.setattr(ClusterCopy, "trial", record_trial)
     err = failing_preview(

@@ -13,13 +13,13 @@ def list_fatal_failures(result) -> list[str]:
 
 def test_equal_nodes_share_one_trial(preview_files, monkeypatch):
     failed = []
-    trial = ClusterCopy.trial
+    silence_kubelets = ClusterCopy.silence_kubelets
 
-    def record_trial(cluster, failed_nodes=(), **options):
-        failed.extend(failed_nodes)
-        return trial(cluster, failed_nodes, **options)
+    def record_failure(cluster, nodes):
+        failed.extend(nodes)
+        return silence_kubelets(cluster, nodes)
 
-    monkeypatch.setattr(ClusterCopy, "trial", record_trial)
+    monkeypatch.setattr(ClusterCopy, "silence_kubelets", record_failure)
     names = [f"node-{number}" for number in range(5)]
     result = preview_files([*map(machine, names), *running("web", names)], [], *SURVIVE)
     assert [loss["moved"] for loss in status_of(result)["survival"]["losses"]] == [1, 1, 1, 1, 1]

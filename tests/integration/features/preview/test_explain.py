@@ -12,9 +12,9 @@ from kube32_sim.apimachinery.meta import get_name, get_namespaced_name, get_revi
 from kube32_sim.cluster.preview import PreviewControlPlane
 from kube32_sim.features.preview.cluster_copy.opening import open_copy
 from kube32_sim.features.preview.questions.apply.placements import PlacementReporter
-from kube32_sim.features.preview.questions.explain.actions import apply_changes
 from kube32_sim.features.preview.questions.explain.explanation import Explanation, explain_placement, iter_headroom
 from kube32_sim.features.preview.questions.explain.pod_changes import propose_reductions
+from kube32_sim.features.preview.questions.plans.changes import apply_changes
 from kube32_sim.features.preview.questions.plans.steps import CHANGE_KINDS, ProposedChange
 from kube32_sim.features.preview.results import CandidatePod, PreviewError
 from kube32_sim.features.preview.scheduling.boards import release_pods
@@ -78,16 +78,14 @@ async def test_every_suggested_change_makes_pod_fit(profile: str) -> None:
             node["spec"].pop("providerID", None)
             node["metadata"]["labels"].pop("kube32.io/board", None)
         explanation, state = await explain(original, candidate, profile)
-        assert not (explanation.fits and explanation.changes)
-        for changes in (
-            *((change,) for change in explanation.changes),
-            *([explanation.change_pair] if explanation.change_pair else []),
-        ):
+        assert not (explanation.fits and explanation.suggestions)
+        for suggestion in filter(None, (*explanation.suggestions, explanation.pair)):
+            changes = suggestion.changes
             changed = CandidatePod(apply_changes(changes, candidate.obj))
             assert can_place(change_state(state, changes), changed, profile), (seed, changes)
-            assert changes[-1].nodes
-        kinds.update(change.kind for change in explanation.changes)
-        kinds["pair"] += bool(explanation.change_pair)
+            assert suggestion.nodes
+        kinds.update(item.changes[0].kind for item in explanation.suggestions)
+        kinds["pair"] += bool(explanation.pair)
     expected = {"request", "selector", "uncordon", "delete", "board", "pair"}
     expected |= {"affinity", "toleration", "priority"} if profile == "kestrel" else {"ready"}
     assert expected <= {kind for kind, count in kinds.items() if count}, kinds
@@ -124,9 +122,9 @@ async def test_explanation_sorts_changes_and_does_not_mutate_inputs(profile: str
     for seed in range(60):
         state, candidate = random_case(seed, profile)
         before = repr((state, candidate))
-        changes = (await explain(state, candidate, profile))[0].changes
+        suggestions = (await explain(state, candidate, profile))[0].suggestions
         assert repr((state, candidate)) == before
-        ranks = [CHANGE_KINDS.index(change.kind) for change in changes]
+        ranks = [CHANGE_KINDS.index(item.changes[0].kind) for item in suggestions]
         assert ranks == sorted(ranks)
 
 

@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from kube32_sim.cli.commands import preview_simulation
+from kube32_sim.features.preview import ask
 from kube32_sim.features.preview.questions.nodes_needed import answer
 from kube32_sim.features.preview.questions.nodes_needed.estimate import add
 from kube32_sim.features.preview.questions.nodes_needed.search import PurchaseSearch
@@ -27,12 +27,12 @@ def build_fleet() -> Scenario:
 
 
 def plant_prediction(monkeypatch, change) -> None:
-    predict = preview_simulation.predict
+    predict = ask.predict
 
     async def predict_wrongly(*arguments) -> Prediction:
         return change(await predict(*arguments))
 
-    monkeypatch.setattr(preview_simulation, "predict", predict_wrongly)
+    monkeypatch.setattr(ask, "predict", predict_wrongly)
 
 
 def test_yes_for_a_pod_without_room_is_wrong(monkeypatch):

@@ -9,7 +9,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import NODES, PODS
 from kube32_sim.cluster.preview import PreviewControlPlane
 from kube32_sim.features.preview.cluster_copy.opening import open_copy
-from kube32_sim.features.preview.questions.apply.prediction import predict
+from kube32_sim.features.preview.questions.prediction import predict
 from kube32_sim.features.preview.source.state import ClusterState
 from tests.integration.features.preview.exports import updated, workload, write_export
 from tests.integration.features.preview.helpers import machine, named, to_manifests

@@ -14,8 +14,8 @@ from kube32_sim.features.preview.accounting.pod_fates import Fate
 from kube32_sim.features.preview.cluster_copy.change_log import find_workload
 from kube32_sim.features.preview.cluster_copy.opening import open_copy
 from kube32_sim.features.preview.cluster_copy.pod_roles import describe_startup_problem, is_tied_to_node
-from kube32_sim.features.preview.questions.apply.prediction import predict
 from kube32_sim.features.preview.questions.drain import drain_nodes
+from kube32_sim.features.preview.questions.prediction import predict
 from kube32_sim.features.preview.questions.survive import analyze_failures
 from kube32_sim.features.preview.source.reading import read_file
 from tests.integration.features.preview.exports import (

@@ -11,7 +11,7 @@ from kube32_sim.cluster.engine import Engine
 from kube32_sim.cluster.preview import PreviewControlPlane
 from kube32_sim.features.preview.cluster_copy import running as simulator
 from kube32_sim.features.preview.cluster_copy.opening import open_copy
-from kube32_sim.features.preview.questions.apply.prediction import predict
+from kube32_sim.features.preview.questions.prediction import predict
 from kube32_sim.features.preview.source.state import ClusterState
 from tests.integration.features.preview.exports import job, pod_denying_policy, updated, webhook
 from tests.integration.features.preview.helpers import (

@@ -10,9 +10,9 @@ from kube32_sim.apimachinery.group_resources import PODS
 from kube32_sim.cluster.preview import PreviewControlPlane
 from kube32_sim.features.preview.cluster_copy.opening import open_copy
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
-from kube32_sim.features.preview.questions.apply.prediction import predict
 from kube32_sim.features.preview.questions.explain.explanation import explain_placement
 from kube32_sim.features.preview.questions.explain.trials import SuggestionTrials
+from kube32_sim.features.preview.questions.prediction import predict
 from kube32_sim.features.preview.results import Prediction
 from kube32_sim.features.preview.source.state import ClusterState
 from tests.integration.features.preview.exports import write_export
@@ -54,7 +54,8 @@ def test_row_about_priority_names_the_pods_that_the_cluster_evicts(tmp_path, run
 
 async def test_trials_have_the_same_victims_in_any_order(copy: ClusterCopy) -> None:
     (placement,) = (await predict(copy, to_manifests(NEW))).placements
-    changes = {change.kind: change for change in (await explain_placement(copy, placement)).changes}
+    suggestions = (await explain_placement(copy, placement)).suggestions
+    changes = {change.kind: change for item in suggestions for change in item.changes}
     expected = {"delete": [], "board": [], "priority": ["default/blink", "default/sensor"]}
     trials = SuggestionTrials(copy, placement.final_pod, cluster=copy, manifests=(), prediction=Prediction(()))
     for order in permutations(expected):

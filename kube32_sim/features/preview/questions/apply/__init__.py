@@ -1,1 +1,1 @@
-"""Answer `-f`: what would applying these manifests do?"""
+"""Apply manifests to the copy, which is one step of a plan, and describe what that has done."""

@@ -18,6 +18,7 @@ from kube32_sim.features.preview.cluster_copy.change_log import find_owner_workl
 from kube32_sim.features.preview.cluster_copy.loading import remove_deadline
 from kube32_sim.features.preview.cluster_copy.retries import postpone_retries
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
+from kube32_sim.features.preview.cluster_copy.timing import Timing
 from kube32_sim.features.preview.cluster_copy.waiting_pods import list_stuck_pods
 from kube32_sim.features.preview.questions.apply.containers import check_containers
 from kube32_sim.features.preview.questions.apply.manifests import (
@@ -39,8 +40,6 @@ from kube32_sim.features.preview.questions.apply.warnings import (
     check_unready_pods,
     find_rollout_hold,
 )
-from kube32_sim.features.preview.questions.plans.races import iter_rollout_races
-from kube32_sim.features.preview.questions.plans.timing import Timing
 from kube32_sim.features.preview.results import Placement, Prediction, Workload, WorkloadOutcome
 from kube32_sim.features.preview.source.decoding import RESOURCE_TYPES
 from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS, WORKLOAD_KINDS
@@ -154,7 +153,7 @@ class Application:
         failures += _iter_missing_controllers(cluster, workloads.values())
         failures += _check_quota_delays(cluster, outcomes)
         if cluster.is_upstream and not any(outcome.stuck for outcome in outcomes):
-            failures += iter_rollout_races(cluster)
+            failures += _iter_rollout_races(cluster)
         return Prediction(
             placements,
             outcomes=outcomes,
@@ -182,6 +181,28 @@ def _list_reported_pods(placements: Sequence[Placement], outcomes: Iterable[Work
     keys.update(victim.pod for placement in placements for victim in placement.victims)
     keys.update(get_namespaced_name(pod) for outcome in outcomes for pod in outcome.deleted)
     return keys
+
+
+def _iter_rollout_races(cluster: ClusterCopy) -> Iterator[str]:
+    """Yield a failure for each Deployment whose old and new ReplicaSets both grow, and compete for what is left.
+
+    The simulation shows only one order. On a real cluster, the rollout stops if the old pods win.
+    """
+    log = cluster.experiment.log
+    with_new_pods: set[Workload] = set()
+    contested: dict[Workload, str] = {}
+    for uid, record in log.created.items():
+        if not record.is_outdated:
+            with_new_pods.add(record.workload)
+        elif record.workload in log.delayed_by_quota:
+            contested[record.workload] = "quota"
+        elif record.workload in with_new_pods and uid not in log.decisions:
+            contested[record.workload] = "room on the nodes"
+    for workload, subject in contested.items():
+        yield (
+            f"the rollout of {workload.display_name} can be stuck, because it also scales up its old pods, which may "
+            f"use up the {subject}; change the template and the replicas separately"
+        )
 
 
 def _check_quota_delays(cluster: ClusterCopy, outcomes: Sequence[WorkloadOutcome]) -> list[str]:

@@ -1,7 +1,7 @@
 """Find the smallest changes that would let an unschedulable pod run.
 
 `pod_changes` and `node_changes` search for changes with the scheduler alone. A change is reported only if it helps when
-it is made in a copy of the cluster (`actions`, `trials`).
+it is made in a copy of the cluster (`trials`).
 """
 
 from collections.abc import Awaitable, Callable, Hashable, Iterator, Sequence
@@ -22,7 +22,6 @@ from kube32_sim.features.preview.cluster_copy.pod_moves import needs_moving
 from kube32_sim.features.preview.cluster_copy.pod_roles import honors_deletion_cost
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.questions.equal_nodes import fingerprint_nodes
-from kube32_sim.features.preview.questions.explain.actions import apply_changes
 from kube32_sim.features.preview.questions.explain.node_changes import (
     propose_node_additions,
     propose_node_fixes,
@@ -39,7 +38,8 @@ from kube32_sim.features.preview.questions.explain.pod_changes import (
     propose_relaxations,
     with_move,
 )
-from kube32_sim.features.preview.questions.explain.trials import SuggestionTrials
+from kube32_sim.features.preview.questions.explain.trials import Suggestion, SuggestionTrials
+from kube32_sim.features.preview.questions.plans.changes import apply_changes
 from kube32_sim.features.preview.questions.plans.steps import ProposedChange
 from kube32_sim.features.preview.results import Placement, Prediction
 from kube32_sim.features.preview.scheduling.boards import release_pods
@@ -71,16 +71,16 @@ class Explanation:
     """A pod's placement and the changes that would affect it.
 
     Attributes:
-        changes: Single changes that make the pod fit. Empty if it already fits.
-        change_pair: Two changes that work together, if no single change does.
+        suggestions: Single changes that make the pod fit. Empty if it already fits.
+        pair: Two changes that work together, if no single change does.
         limits: The headroom of each request, tightest first, if the pod fits.
         is_created: The pod exists in the copy, or did until it was preempted. Changes are tried only then.
     """
 
     placement: Placement
     profile: str
-    changes: tuple[ProposedChange, ...] = ()
-    change_pair: tuple[ProposedChange, ...] = ()
+    suggestions: Sequence[Suggestion] = ()
+    pair: Suggestion | None = None
     limits: tuple[RequestHeadroom, ...] = ()
     is_created: bool = True
 
@@ -128,11 +128,11 @@ async def explain_placement(
         # A pod of the manifests need not move, because it is created only after the change.
         board = placement.node if not manifests and needs_moving(current) else None
         search = _ChangeSearch(cluster, state, scheduler, pod, trials, board=board)
-        changes = sorted(await search.find_single_changes(), key=lambda change: change.sort_key)
-        pair = () if changes else await search.find_pair()
-    if trials.lost_race and not any(change.new_node for change in changes):
+        suggestions = sorted(await search.find_single_changes(), key=lambda item: item.sort_key)
+        pair = None if suggestions else await search.find_pair()
+    if trials.lost_race and not any(change.new_node for item in suggestions for change in item.changes):
         cluster.warnings.add(Kind.RACE, f"{candidate.key} on a new node", race=trials.lost_race)
-    return Explanation(placement, cluster.profile.scheduler, changes=tuple(changes), change_pair=pair)
+    return Explanation(placement, cluster.profile.scheduler, suggestions=suggestions, pair=pair)
 
 
 def audit_pending_pod(cluster: ClusterCopy, placement: Placement) -> None:
@@ -188,13 +188,13 @@ class _ChangeSearch:
         self._trials = trials
         self._board = board
 
-    async def find_single_changes(self) -> list[ProposedChange]:
+    async def find_single_changes(self) -> list[Suggestion]:
         """Return every change to the pod that works, and a few of each kind of change to the cluster."""
         scheduler = self._scheduler
         pod = self._pod
         if self._board and (moved := await self._confirm(propose_move(pod))):
-            return list(moved)  # Another board has room already, so any other change would only seem to help.
-        found: list[ProposedChange] = []
+            return [moved]  # Another board has room already, so any other change would only seem to help.
+        found: list[Suggestion] = []
         fixes = list(propose_node_fixes(self._state, scheduler, pod))
         for limit, changes in (
             (MAX_SUGGESTIONS, (change for change in fixes if change.kind == "uncordon")),
@@ -205,11 +205,11 @@ class _ChangeSearch:
             enough = len(found) + limit
             failed: set[Hashable] = set()
             for change in islice((item for item in changes if self._get_effect(item) not in failed), _MAX_ATTEMPTS):
-                confirmed = await self._try(change)
-                found += confirmed
-                if not confirmed:
+                if suggestion := await self._try(change):
+                    found.append(suggestion)
+                else:
                     failed.add(self._get_effect(change))
-                elif len(found) == enough:
+                if len(found) == enough:
                     break
         proposals = list(propose_pod_changes(scheduler, pod))
         # The scheduler alone finds only the request with which one more replica fits beside unchanged ones.
@@ -220,7 +220,8 @@ class _ChangeSearch:
                 found.append(best)
                 proposals = [change for change in proposals if change not in reductions]
         for change in proposals:
-            found += await self._try(change)
+            if suggestion := await self._try(change):
+                found.append(suggestion)
         return found
 
     @cached_property
@@ -238,7 +239,7 @@ class _ChangeSearch:
         rank = pod["status"].get("phase"), is_ready(pod)
         return get_nested(get_controller_of(pod), "uid"), rank, *nodes
 
-    async def _find_full_reduction(self, steps: Sequence[ProposedChange]) -> ProposedChange | None:
+    async def _find_full_reduction(self, steps: Sequence[ProposedChange]) -> Suggestion | None:
         """Return the last of the `steps` with which all replicas run.
 
         Search under the default timing. Only if another one defeats the result, search below it under all timings.
@@ -251,20 +252,20 @@ class _ChangeSearch:
         count = await _count_working_steps(steps, self._trials.may_help_all)
         if count and not await helps_all(steps[count - 1]):
             count = await _count_working_steps(steps[: count - 1], helps_all)
-        return (await self._confirm(steps[count - 1]))[0] if count else None
+        return await self._confirm(steps[count - 1]) if count else None
 
-    async def find_pair(self) -> tuple[ProposedChange, ...]:
-        """Return the least disruptive of the first `_MAX_ATTEMPTS` pairs of changes that works, or an empty tuple."""
+    async def find_pair(self) -> Suggestion | None:
+        """Return the least disruptive of the first `_MAX_ATTEMPTS` pairs of changes that works."""
         pairs = sorted(
             self._iter_pairs(),
-            key=lambda pair: (*(change.sort_key[0] for change in pair), sum(change.reduction for change in pair)),
+            key=lambda pair: (*(change.disruption[0] for change in pair), sum(change.reduction for change in pair)),
         )
         for pair in pairs[:_MAX_ATTEMPTS]:
             if confirmed := await self._try(*pair):
                 return confirmed
-        return ()
+        return None
 
-    async def _try(self, *changes: ProposedChange) -> tuple[ProposedChange, ...]:
+    async def _try(self, *changes: ProposedChange) -> Suggestion | None:
         """Like `_confirm`, but add the deletion of a pod that waits on a board. A changed pod is replaced anyway."""
         if not self._board or any(change.edit for change in changes):
             return await self._confirm(*changes)
@@ -274,25 +275,13 @@ class _ChangeSearch:
             return confirmed
         return await self._confirm(*others, with_move(last, self._pod))
 
-    async def _confirm(self, *changes: ProposedChange) -> tuple[ProposedChange, ...]:
-        """Return the changes with the resulting nodes and victims, or an empty tuple if they do not help."""
-        result = await self._trials.run(changes)
-        if result is None:
-            return ()
-        nodes = [result.node]
-        if not result.victims and all(change.edit for change in changes):
-            nodes = sorted(self._scheduler.iter_feasible_nodes(apply_changes(changes, self._pod))) or nodes
-        return tuple(
-            replace(
-                change,
-                nodes=tuple(nodes),
-                victims=result.victims,
-                helped=result.helped,
-                still_pending=result.still_pending,
-                plan=result.plan,
-            )
-            for change in changes
-        )
+    async def _confirm(self, *changes: ProposedChange) -> Suggestion | None:
+        """Return what the changes achieve, with all nodes that a changed pod fits, or None if they do not help."""
+        suggestion = await self._trials.run(changes)
+        if suggestion is None or suggestion.victims or not all(change.edit for change in changes):
+            return suggestion
+        feasible = sorted(self._scheduler.iter_feasible_nodes(apply_changes(changes, self._pod)))
+        return suggestion._replace(nodes=feasible or suggestion.nodes)
 
     def _iter_pairs(self) -> Iterator[tuple[ProposedChange, ProposedChange]]:
         """Yield two reduced requests, or a relaxed constraint or a node fix together with a second change."""
@@ -305,5 +294,5 @@ class _ChangeSearch:
                         yield first, second
         for first in list(propose_relaxations(scheduler, pod))[:_MAX_PAIRS]:
             for second in propose_pod_changes(scheduler, first.apply_to(pod)):
-                yield (first, second) if first.sort_key[0] <= second.sort_key[0] else (second, first)
+                yield (first, second) if first.disruption[0] <= second.disruption[0] else (second, first)
         yield from propose_paired_fixes(self._state, scheduler, pod)

@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
+from dataclasses import replace
 from functools import partial
 from typing import NamedTuple
 
@@ -14,41 +15,55 @@ from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.accounting.pod_fates import Fate, classify_pods
 from kube32_sim.features.preview.cluster_copy.change_log import find_workload
 from kube32_sim.features.preview.cluster_copy.pod_roles import describe_startup_problem, is_tied_to_node
+from kube32_sim.features.preview.cluster_copy.replicas import get_owner, list_replicas
 from kube32_sim.features.preview.cluster_copy.running import MAX_FAILED_PODS, ClusterCopy
+from kube32_sim.features.preview.cluster_copy.timing import DEFAULT_TIMING, Timing
 from kube32_sim.features.preview.cluster_copy.waiting_pods import (
     list_contested_boards,
     list_pending_pods,
     list_waiting_pods,
 )
+from kube32_sim.features.preview.questions.apply.manifests import list_workloads
 from kube32_sim.features.preview.questions.apply.placements import PlacementReporter, count_desired_pods
-from kube32_sim.features.preview.questions.explain.actions import (
-    InapplicableChangeError,
-    build_plan,
-    get_owner,
-    list_replicas,
+from kube32_sim.features.preview.questions.plans.changes import InapplicableChangeError, edit_template
+from kube32_sim.features.preview.questions.plans.races import compare_timings
+from kube32_sim.features.preview.questions.plans.steps import (
+    AddNodes,
+    ApplyManifests,
+    DeletePods,
+    MakeChanges,
+    Plan,
+    ProposedChange,
+    Step,
 )
-from kube32_sim.features.preview.questions.plans.races import describe_race
-from kube32_sim.features.preview.questions.plans.steps import ApplyManifests, Plan, ProposedChange
-from kube32_sim.features.preview.questions.plans.timing import DEFAULT_TIMING, Timing, list_timings
+from kube32_sim.features.preview.questions.plans.timing import list_timings
 from kube32_sim.features.preview.questions.plans.trial import carry_out
 from kube32_sim.features.preview.results import Placement, Prediction, Workload
 
 
-class TrialResult(NamedTuple):
-    """What changes achieve.
+class Suggestion(NamedTuple):
+    """Changes that have been tried together, and what they achieve.
 
     Attributes:
-        node: The node of the pod, or of another replica if the changes rename the pods or do not help them all.
+        plan: The steps that were tried.
+        nodes: The nodes on which the pod then fits. A trial finds one: that of the pod, or of another replica if the
+            changes rename the pods or do not help them all.
         victims: `namespace/name` of each pod that is preempted on the way, in any of the orders that were tried.
         helped: The number of the workload's pods that run only with the changes.
         still_pending: The number of those that do not run even then.
     """
 
-    node: str
+    changes: Sequence[ProposedChange]
+    plan: Plan
+    nodes: Sequence[str]
     victims: tuple[str, ...]
     helped: int
     still_pending: int
-    plan: Plan
+
+    @property
+    def sort_key(self) -> tuple[int, float, int, str]:
+        """A key that sorts by the least disruption, and then by the most nodes."""
+        return *self.changes[0].disruption, -len(self.nodes), self.changes[0].text
 
 
 class _HarmfulChangeError(Exception):
@@ -91,7 +106,7 @@ class SuggestionTrials:
         self._endless_preemptors = _count_endless_preemptors(explained)
         self._contested_boards = list_contested_boards(cluster)
         self._baselines = {DEFAULT_TIMING: self._count_other_workloads(explained)}
-        self._results: dict[tuple[tuple[str, ...], Timing], TrialResult | None] = {}
+        self._results: dict[tuple[tuple[str, ...], Timing], Suggestion | None] = {}
         self.lost_race: str | None = None
 
     def can_delete(self, pod: JsonObject) -> bool:
@@ -106,37 +121,37 @@ class SuggestionTrials:
         result = await self.run([change], timings=[DEFAULT_TIMING])
         return result is not None and not result.still_pending
 
-    async def run(self, changes: Sequence[ProposedChange], timings: Sequence[Timing] = ()) -> TrialResult | None:
+    async def run(self, changes: Sequence[ProposedChange], timings: Sequence[Timing] = ()) -> Suggestion | None:
         """Return what the changes achieve at worst, or None unless more pods of the workload then run, without harm."""
         try:
-            plan = build_plan(changes, self._pod, self._workload, self._manifests)
+            plan = _build_plan(changes, self._pod, self._workload, self._manifests)
         except InapplicableChangeError:
             return None
         # The user expects a new node to help, and is therefore told about a race that rules it out.
         adds_node = any(change.new_node for change in changes)
-        results: dict[Timing, TrialResult] = {}
-        lost = None
         timings = timings or list_timings(self.cluster, plan, explained=self._workload)
-        # The change was proposed for the outcome of the default timing, so the others are likelier to rule it out.
-        for timing in timings if adds_node else reversed(timings):
+
+        async def attempt(timing: Timing) -> Suggestion | None:
             key = tuple(change.text for change in changes), timing
             if key not in self._results:
                 self._results[key] = await self._try(changes, plan, timing)
-            if result := self._results[key]:
-                results[timing] = result
-            else:
-                lost = lost or timing
-            if lost and (results or not adds_node or timing.arrival is not DEFAULT_TIMING.arrival):
-                break
-        if lost:
-            if results and adds_node:
-                self.lost_race = self.lost_race or describe_race(self.cluster, next(iter(results)), lost)
+            return self._results[key]
+
+        if adds_node:
+            # A node that does not help in the usual order of arrival gets only one more trial.
+            usual = sum(timing.arrival is DEFAULT_TIMING.arrival for timing in timings)
+            comparison = await compare_timings(timings, attempt, bool, witnesses=timings[: usual + 1])
+            self.lost_race = self.lost_race or comparison.find_race(self.cluster)
+        else:
+            # The change was proposed for the outcome of the default timing, so the others are likelier to rule it out.
+            comparison = await compare_timings(reversed(timings), attempt, bool)
+        if comparison.lost:
             return None
-        ordered = [results[timing] for timing in timings]
+        ordered = list(filter(None, map(comparison.results.get, timings)))
         victims = dict.fromkeys(victim for result in ordered for victim in result.victims)
         return max(ordered, key=lambda result: result.still_pending)._replace(victims=tuple(victims))
 
-    async def _try(self, changes: Sequence[ProposedChange], plan: Plan, timing: Timing) -> TrialResult | None:
+    async def _try(self, changes: Sequence[ProposedChange], plan: Plan, timing: Timing) -> Suggestion | None:
         cluster = self.cluster
         # Without a change, there is no new room to which pods could arrive in any order.
         baseline_timing = timing._replace(arrival=DEFAULT_TIMING.arrival, last=None)
@@ -181,7 +196,7 @@ class SuggestionTrials:
 
     async def _rehearse(
         self, changes: Sequence[ProposedChange], plan: Plan, timing: Timing, baseline: Counter[Workload]
-    ) -> TrialResult | None:
+    ) -> Suggestion | None:
         cluster = self.cluster
         outcome = await carry_out(cluster, plan, timing, before_manifests=partial(self._check_changes, changes))
         prediction = outcome.prediction
@@ -202,8 +217,13 @@ class SuggestionTrials:
         if node is None or still_pending >= self.missing or self._is_failing_job():
             return None
         names = dict.fromkeys(victim.pod for victim in outcome.victims if victim.pod != get_namespaced_name(self._pod))
-        return TrialResult(
-            node, tuple(names), helped=self.missing - still_pending, still_pending=still_pending, plan=plan
+        return Suggestion(
+            changes,
+            plan,
+            nodes=[node],
+            victims=tuple(names),
+            helped=self.missing - still_pending,
+            still_pending=still_pending,
         )
 
     def _has_done_harm(
@@ -272,6 +292,26 @@ class SuggestionTrials:
         on_target = [pod for pod in running if f"node/{pod['spec']['nodeName']}" in targets]
         pods = same if self._workload.kind == "StatefulSet" else on_target or same or running
         return max(pods, key=get_revision)["spec"]["nodeName"] if pods else None
+
+
+def _build_plan(
+    changes: Sequence[ProposedChange], pod: JsonObject, workload: Workload, manifests: Sequence[Manifest]
+) -> Plan:
+    """Return the steps that make changes for a pod of a workload, and then apply the manifests.
+
+    Raises InapplicableChangeError if the workload's manifest lacks a field that is to be changed.
+    """
+    own = next((item for item in manifests if list_workloads([item]) == [workload]), None)
+    if own is not None and any(change.edit for change in changes):
+        manifests = [replace(own, obj=edit_template(own.obj, changes)) if item is own else item for item in manifests]
+    plan: list[Step] = []
+    if nodes := {change.target.removeprefix("node/"): change.new_node for change in changes if change.new_node}:
+        plan.append(AddNodes(nodes))
+    if others := [change for change in changes if change.edit or change.fixed_node or change.deleted_pod]:
+        plan.append(MakeChanges(others, pod, workload, own))
+    if keys := [change.moved_pod for change in changes if change.moved_pod]:
+        plan.append(DeletePods(keys))
+    return [*plan, ApplyManifests(manifests)] if manifests else plan
 
 
 def _runs(pod: JsonObject) -> bool:

@@ -17,6 +17,7 @@ from kube32_sim.features.preview.accounting.services import iter_service_failure
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_driver_pod
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.cluster_copy.stand_ins import get_scale_target, list_autoscalers
+from kube32_sim.features.preview.cluster_copy.timing import MAX_BOARD_GROUPS, Timing
 from kube32_sim.features.preview.output.warnings import format_warnings
 from kube32_sim.features.preview.questions.apply.application import ApplyOptions
 from kube32_sim.features.preview.questions.apply.containers import (
@@ -31,7 +32,6 @@ from kube32_sim.features.preview.questions.apply.manifests import (
     list_hook_events,
 )
 from kube32_sim.features.preview.questions.apply.placements import report_moved_victims, report_reasons
-from kube32_sim.features.preview.questions.apply.prediction import predict
 from kube32_sim.features.preview.questions.how_many.capacity import (
     MAX_PODS,
     CapacityEstimate,
@@ -40,10 +40,11 @@ from kube32_sim.features.preview.questions.how_many.capacity import (
     Template,
 )
 from kube32_sim.features.preview.questions.how_many.failure_search import estimate_resilient_capacity
-from kube32_sim.features.preview.questions.plans.races import describe_race
+from kube32_sim.features.preview.questions.plans.races import compare_timings
 from kube32_sim.features.preview.questions.plans.steps import ApplyManifests
-from kube32_sim.features.preview.questions.plans.timing import DEFAULT_TIMING, MAX_BOARD_GROUPS, Timing, list_timings
+from kube32_sim.features.preview.questions.plans.timing import list_timings
 from kube32_sim.features.preview.questions.plans.trial import carry_out
+from kube32_sim.features.preview.questions.prediction import predict
 from kube32_sim.features.preview.questions.survive import FailureAnalysis, analyze_failures
 from kube32_sim.features.preview.results import CandidatePod, Placement, Prediction, PreviewError, Workload
 from kube32_sim.features.preview.source.decoding import POD, decode_existing
@@ -219,13 +220,14 @@ class CapacityAnalysis:
         return running, reason
 
     async def _try(self, counts: Sequence[int]) -> tuple[list[int], StopReason | None]:
-        for timing in self._list_timings(counts):
+        async def create(timing: Timing) -> tuple[list[int], StopReason | None]:
             async with self._cluster.trial():
-                running, reason = await self._create(counts, timing)
-            if reason is not None:
-                if timing != DEFAULT_TIMING:
-                    reason = StopReason(reason.template, describe_race(self._cluster, DEFAULT_TIMING, timing), {}, {})
-                break
+                return await self._create(counts, timing)
+
+        comparison = await compare_timings(self._list_timings(counts), create, lambda result: result[1] is None)
+        running, reason = comparison.decisive
+        if reason and (race := comparison.find_race(self._cluster)):
+            reason = StopReason(reason.template, race, {}, {})
         return running, reason
 
     def _list_timings(self, counts: Sequence[int]) -> list[Timing]:
@@ -305,14 +307,15 @@ class CapacityAnalysis:
 
         async def simulate(rounds: int) -> FailureAnalysis:
             counts = [rounds * count for count in planner.per_round]
-            for timing in self._list_timings(counts):
+
+            async def fail_each(timing: Timing) -> FailureAnalysis:
                 async with self._cluster.trial():
                     await self._create(counts, timing)
                     warnings[rounds] = self._cluster.experiment.warnings = Warnings()
-                    analysis = await analyze_failures(self._cluster, domain_type, self._progress, spared=spared)
-                if not analysis.is_survivable:
-                    break
-            return replace(analysis, rounds=rounds)
+                    return await analyze_failures(self._cluster, domain_type, self._progress, spared=spared)
+
+            comparison = await compare_timings(self._list_timings(counts), fail_each, lambda item: item.is_survivable)
+            return replace(comparison.decisive, rounds=rounds)
 
         failing = await simulate(upper)
         if failing.is_survivable:

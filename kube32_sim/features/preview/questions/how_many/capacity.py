@@ -8,6 +8,7 @@ from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
+from itertools import repeat
 from math import gcd
 from operator import sub
 
@@ -16,7 +17,7 @@ from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.apis.kube32.memory import RUNTIME_OVERHEAD
 from kube32_sim.features.preview.questions.board_overhead import check_board_overhead
 from kube32_sim.features.preview.results import CandidatePod
-from kube32_sim.features.preview.scheduling.dry_run import BoundPod, DryRunScheduler, count_shortages
+from kube32_sim.features.preview.scheduling.dry_run import Batch, BoundPod, DryRunScheduler, count_shortages
 from kube32_sim.features.preview.scheduling.kestrel_input import check_pod_limits
 from kube32_sim.features.preview.scheduling.profiles import create_dry_run
 from kube32_sim.features.preview.source.state import ClusterState
@@ -177,15 +178,9 @@ class CapacityPlanner:
         bound_pods = list[BoundPod]()
         fits = []
         for template in self.templates:
-            count = 0
-            while count < min(template.count, MAX_PODS):
-                bound_pod = self.scheduler.schedule(template.pod.obj)
-                if isinstance(bound_pod, str):
-                    break
-                bound_pods.append(bound_pod)
-                count += 1
-                self._progress(1)
-            fits.append(count)
+            placed, _ = self._place(template, min(template.count, MAX_PODS))
+            bound_pods += placed
+            fits.append(len(placed))
         return bound_pods, tuple(fits)
 
     def fill(self) -> None:
@@ -210,16 +205,20 @@ class CapacityPlanner:
     def _place_round(self) -> list[BoundPod] | None:
         bound_pods: list[BoundPod] = []
         for template, count in zip(self.templates, self.per_round, strict=True):
-            for _ in range(count):
-                bound_pod = self.scheduler.schedule(template.pod.obj)
-                if isinstance(bound_pod, str):
-                    self.stop_reason = self._build_stop_reason(template, bound_pod)
-                    for placed in reversed(bound_pods):
-                        self.scheduler.remove(placed)
-                    return None
-                bound_pods.append(bound_pod)
-                self._progress(1)
+            placed, refused = self._place(template, count)
+            bound_pods += placed
+            if refused:
+                ((_, rejection),) = refused
+                self.stop_reason = self._build_stop_reason(template, rejection)
+                for bound_pod in reversed(bound_pods):
+                    self.scheduler.remove(bound_pod)
+                return None
         return bound_pods
+
+    def _place(self, template: Template, count: int) -> Batch:
+        batch = self.scheduler.schedule_in_turn(repeat(template.pod.obj, count))
+        self._progress(len(batch.placed))
+        return batch
 
     def _consumes_capacity(self, pod: BoundPod) -> bool:
         if self.scheduler.is_upstream or pod.node in self.scheduler.kubelet_nodes:

@@ -107,10 +107,10 @@ class NodeFailureAnalyzer:
     def simulate_failures(self) -> tuple[DomainFailure, ...]:
         return tuple(self._simulate_failure(domain) for domain in self._domains)
 
-    def _simulate_failure(self, domain: str, max_stranded: int = 0) -> DomainFailure:
+    def _simulate_failure(self, domain: str, max_stranded: int | None = None) -> DomainFailure:
         """Simulate the failure of one node or zone, roll it back, and return the outcome.
 
-        If `max_stranded` is nonzero, stop as soon as that many pods have failed to find a new node.
+        Stop as soon as `max_stranded` pods have failed to find a new node.
         """
         scheduler = self._scheduler
         nodes = self._domains[domain]
@@ -119,18 +119,13 @@ class NodeFailureAnalyzer:
         )
         if self._do_filters_decide and all(self._is_sure_of_room(pod.obj, nodes, len(displaced)) for pod in displaced):
             return DomainFailure(domain, nodes, len(displaced), ())
-        stranded = []
         with scheduler.cache.transaction():
             for bound_pod in displaced:
                 scheduler.remove(bound_pod)
             for node in nodes:
                 scheduler.cache.restrict_node(node, "node(s) were lost", scheduler.table.nodes[node].taints)
-            for bound_pod in displaced:
-                if isinstance(scheduler.schedule(bound_pod.obj), str):
-                    stranded.append(format_namespaced_name(bound_pod.obj))
-                    if len(stranded) == max_stranded:
-                        break
-        return DomainFailure(domain, nodes, len(displaced), tuple(stranded))
+            _, refused = scheduler.schedule_in_turn((pod.obj for pod in displaced), max_refused=max_stranded)
+        return DomainFailure(domain, nodes, len(displaced), tuple(format_namespaced_name(pod) for pod, _ in refused))
 
     def _is_sure_of_room(self, pod: JsonObject, lost: Sequence[str], displaced: int) -> bool:
         """Return whether a pod has more nodes to choose from than the other displaced pods can take from it."""

@@ -17,6 +17,7 @@ from kube32_sim.features.preview.cluster_copy.opening import reopen_copy
 from kube32_sim.features.preview.cluster_copy.pod_moves import needs_moving
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_driver_pod, is_refused_by_kubelet, is_tied_to_node
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
+from kube32_sim.features.preview.cluster_copy.timing import Timing
 from kube32_sim.features.preview.cluster_copy.waiting_pods import list_pending_pods, list_stuck_pods
 from kube32_sim.features.preview.questions.apply.containers import check_containers
 from kube32_sim.features.preview.questions.apply.placements import report_moved_victims, report_reasons
@@ -30,7 +31,7 @@ from kube32_sim.features.preview.questions.nodes_needed.search import (
 )
 from kube32_sim.features.preview.questions.plans.races import describe_race
 from kube32_sim.features.preview.questions.plans.steps import AddNodes, ApplyManifests, DeletePods, Plan
-from kube32_sim.features.preview.questions.plans.timing import Timing, list_timings
+from kube32_sim.features.preview.questions.plans.timing import list_timings
 from kube32_sim.features.preview.questions.plans.trial import Outcome, carry_out
 from kube32_sim.features.preview.questions.survive import (
     NODE,

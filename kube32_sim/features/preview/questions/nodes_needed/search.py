@@ -16,6 +16,7 @@ from typing import NamedTuple
 from kube32_sim.features.preview.cluster_copy.node_templates import NodeTemplate
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
+from kube32_sim.features.preview.cluster_copy.timing import DEFAULT_TIMING, Timing
 from kube32_sim.features.preview.questions.apply.application import ApplyOptions
 from kube32_sim.features.preview.questions.nodes_needed.assessment import (
     ENOUGH,
@@ -25,8 +26,9 @@ from kube32_sim.features.preview.questions.nodes_needed.assessment import (
     assess,
 )
 from kube32_sim.features.preview.questions.nodes_needed.estimate import Estimate, Purchase, add
+from kube32_sim.features.preview.questions.plans.races import compare_timings
 from kube32_sim.features.preview.questions.plans.steps import Plan
-from kube32_sim.features.preview.questions.plans.timing import DEFAULT_TIMING, Timing, list_timings
+from kube32_sim.features.preview.questions.plans.timing import list_timings
 from kube32_sim.features.preview.questions.plans.trial import carry_out
 from kube32_sim.features.preview.questions.survive import iter_failures
 
@@ -83,10 +85,8 @@ class PlanTrials:
         return Result(shortfall, assessment, timing, movable + displaced)
 
     async def always_suffices(self, plan: Plan, timings: Iterable[Timing]) -> bool:
-        for timing in timings:
-            if (await self.run(plan, timing, ENOUGH)).shortfall != ENOUGH:
-                return False
-        return True
+        attempt = partial(self.run, plan, goal=ENOUGH)
+        return (await compare_timings(timings, attempt, lambda result: result.shortfall == ENOUGH)).lost is None
 
 
 class PurchaseSearch:
@@ -218,12 +218,13 @@ class PurchaseSearch:
     async def _find_defeat(self, purchase: Purchase, timings: Iterable[Timing]) -> Timing | None:
         """Return the first of the timings under which a purchase misses the goal."""
         results = self._results[purchase]
-        for timing in timings:
+
+        async def attempt(timing: Timing) -> Result:
             if timing not in results:
                 results[timing] = await self._trials.run(self._build_plan(purchase), timing, self._goal)
-            if results[timing].shortfall > self._goal:
-                return timing
-        return None
+            return results[timing]
+
+        return (await compare_timings(timings, attempt, lambda result: result.shortfall <= self._goal)).lost
 
     def _has_failed(self, purchase: Purchase) -> bool:
         return purchase in self._results and self._get_worst(purchase).shortfall > self._goal

@@ -1,14 +1,60 @@
-"""Put races into words. A race needs a witness: two timings, or two orders of pods, whose outcomes differ."""
+"""Find races, and name them. A race needs a witness: two timings, or two orders of pods, whose outcomes differ."""
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Sequence
+from dataclasses import dataclass, field
 
 from kube32_sim.apimachinery.group_resources import DAEMONSETS
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
-from kube32_sim.features.preview.questions.plans.timing import Timing
+from kube32_sim.features.preview.cluster_copy.timing import Timing
 from kube32_sim.features.preview.questions.pod_order import fits_only_in_turn, list_order_dependent_workloads
 from kube32_sim.features.preview.results import Placement, Workload
 
 REPLACEMENT_RACE = "replacements race for the remaining room"
+
+
+@dataclass(slots=True)
+class Comparison[T]:
+    """The results of a plan under the timings that were tried, in that order.
+
+    Attributes:
+        won, lost: The first timing under which the plan holds, and the first under which it does not.
+    """
+
+    results: dict[Timing, T] = field(default_factory=dict)
+    won: Timing | None = None
+    lost: Timing | None = None
+
+    @property
+    def decisive(self) -> T:
+        """The result that defeats the plan, or else the last one."""
+        return self.results[self.lost or next(reversed(self.results))]
+
+    def find_race(self, cluster: ClusterCopy) -> str | None:
+        """Return the race that decides whether the plan holds, if there is one."""
+        return describe_race(cluster, self.won, self.lost) if self.won and self.lost else None
+
+
+async def compare_timings[T](
+    timings: Iterable[Timing],
+    attempt: Callable[[Timing], Awaitable[T]],
+    holds: Callable[[T], bool],
+    *,
+    witnesses: Collection[Timing] = (),
+) -> Comparison[T]:
+    """Attempt a plan under each timing, until one defeats it.
+
+    If it has not held under any by then, go on through the timings that are also `witnesses`, to find a race.
+    """
+    comparison = Comparison[T]()
+    for timing in timings:
+        if comparison.lost and (comparison.won or timing not in witnesses):
+            break
+        result = comparison.results[timing] = await attempt(timing)
+        if holds(result):
+            comparison.won = comparison.won or timing
+        else:
+            comparison.lost = comparison.lost or timing
+    return comparison
 
 
 def describe_race(cluster: ClusterCopy, one: Timing, other: Timing) -> str:
@@ -28,28 +74,6 @@ def describe_race(cluster: ClusterCopy, one: Timing, other: Timing) -> str:
             "delete the pending pods until the new nodes run their DaemonSet pods"
         )
     return "the pods of several workloads race for their room"
-
-
-def iter_rollout_races(cluster: ClusterCopy) -> Iterator[str]:
-    """Yield a failure for each Deployment whose old and new ReplicaSets both grow, and compete for what is left.
-
-    The simulation shows only one order. On a real cluster, the rollout stops if the old pods win.
-    """
-    log = cluster.experiment.log
-    with_new_pods: set[Workload] = set()
-    contested: dict[Workload, str] = {}
-    for uid, record in log.created.items():
-        if not record.is_outdated:
-            with_new_pods.add(record.workload)
-        elif record.workload in log.delayed_by_quota:
-            contested[record.workload] = "quota"
-        elif record.workload in with_new_pods and uid not in log.decisions:
-            contested[record.workload] = "room on the nodes"
-    for workload, subject in contested.items():
-        yield (
-            f"the rollout of {workload.display_name} can be stuck, because it also scales up its old pods, which may "
-            f"use up the {subject}; change the template and the replicas separately"
-        )
 
 
 def iter_races_for_room(

@@ -41,10 +41,6 @@ class ProposedChange:
         fixed_node, deleted_pod, new_node: The change to the cluster, if any.
         moved_pod: `namespace/name` of the pod, if it waits on its board and must be deleted after the change.
         reduction: The fraction of a request that is removed, from 0 to 1.
-        nodes: The nodes on which the pod then fits.
-        victims: `namespace/name` of the pods that would be preempted after the change.
-        helped, still_pending: How many of the workload's pods would then start, and how many would still not run.
-        plan: The steps that were tried.
     """
 
     kind: str
@@ -59,19 +55,14 @@ class ProposedChange:
     deleted_pod: JsonObject | None = None
     new_node: NodeTemplate | None = None
     moved_pod: str | None = None
-    nodes: tuple[str, ...] = ()
-    victims: tuple[str, ...] = ()
-    helped: int = 0
-    still_pending: int = 0
-    plan: Plan = ()
 
     @property
-    def sort_key(self) -> tuple[int, float, int, str]:
-        """A key that sorts by kind, then by smallest reduction, then by most nodes."""
+    def disruption(self) -> tuple[int, float]:
+        """A key that sorts by kind, and then by smallest reduction."""
         # Tolerating a cordon or a failed node is a workaround, so it comes after the repair of that node.
         if self.kind == "toleration" and self.after["key"] in _REPAIRABLE_TAINTS:
-            return CHANGE_KINDS.index("ready"), 1.0, -len(self.nodes), self.text
-        return CHANGE_KINDS.index(self.kind), self.reduction, -len(self.nodes), self.text
+            return CHANGE_KINDS.index("ready"), 1.0
+        return CHANGE_KINDS.index(self.kind), self.reduction
 
     def apply_to(self, pod: JsonObject) -> JsonObject:
         return pod if self.edit is None else self.edit(pod)
@@ -108,5 +99,18 @@ class ApplyManifests(NamedTuple):
     manifests: Sequence[Manifest]
 
 
-type Step = AddNodes | DeletePods | MakeChanges | ApplyManifests
+class DrainNodes(NamedTuple):
+    """Cordon nodes, and then drain each in turn. `progress` is called with 1 after each."""
+
+    nodes: Sequence[str]
+    progress: Callable[[int], object] = int
+
+
+class FailNodes(NamedTuple):
+    """Let nodes lose power, and wait until their pods are replaced. Only the end of a trial brings them back."""
+
+    nodes: Sequence[str]
+
+
+type Step = AddNodes | DeletePods | MakeChanges | ApplyManifests | DrainNodes | FailNodes
 type Plan = Sequence[Step]

@@ -1,52 +1,21 @@
-"""Describe what a user cannot control while carrying out a plan: which of the cluster's components reacts first."""
+"""List the timings that can give a plan different outcomes."""
 
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import combinations
-from typing import NamedTuple
 
 from kube32_sim.apimachinery.group_resources import DAEMONSETS
 from kube32_sim.apimachinery.meta import get_nested
-from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.cluster_copy.change_log import find_workload
 from kube32_sim.features.preview.cluster_copy.new_nodes import ArrivalOrder, fills_nodes_one_by_one
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node
 from kube32_sim.features.preview.cluster_copy.retries import RetryTiming, list_pods_waiting_for_rollout
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
+from kube32_sim.features.preview.cluster_copy.timing import DEFAULT_TIMING, MAX_BOARD_GROUPS, Timing
 from kube32_sim.features.preview.cluster_copy.waiting_pods import list_pending_pods
 from kube32_sim.features.preview.questions.apply.manifests import is_workload, list_workloads
 from kube32_sim.features.preview.questions.plans.steps import AddNodes, ApplyManifests, MakeChanges, Plan
 from kube32_sim.features.preview.results import Workload
-
-# Each combination of groups takes a trial. So if more boards than this get a new bare pod, some report together.
-MAX_BOARD_GROUPS = 3
-
-
-class Timing(NamedTuple):
-    """One way in which all races can end. By default, kubectl is the quickest, and DaemonSets come next.
-
-    Attributes:
-        arrival: The order in which pods get to a new node, or to other room that a step makes.
-        last: The workload whose pending pods come last despite that order.
-        in_turn: The controllers create each workload's pods before kubectl sends the next manifest.
-        early_groups: The groups of boards that report their new bare pods before the controllers create any pod.
-        retries: When the boards on which a rollout frees room retry their waiting pods.
-    """
-
-    arrival: ArrivalOrder = ArrivalOrder.DAEMONS_FIRST
-    last: Workload | None = None
-    in_turn: bool = False
-    early_groups: tuple[int, ...] = ()
-    retries: RetryTiming | None = None
-
-    def list_early_boards(self, applied: Iterable[JsonObject]) -> list[str]:
-        """Return the boards that report early. Those that the `applied` Pods are bound to take the groups in turn."""
-        boards = {get_nested(obj, "spec.nodeName") for obj in applied if obj["kind"] == "Pod"}
-        names = sorted(filter(None, boards))
-        return [name for index, name in enumerate(names) if index % MAX_BOARD_GROUPS in self.early_groups]
-
-
-DEFAULT_TIMING = Timing()
 
 
 def list_timings(cluster: ClusterCopy, plan: Plan, *, explained: Workload | None = None) -> list[Timing]:

@@ -13,10 +13,10 @@ from unittest.mock import patch
 
 from kube32_sim.apimachinery.group_resources import PODS
 from kube32_sim.apis.core.pod.state import is_ready
+from kube32_sim.features.preview.cluster_copy.timing import DEFAULT_TIMING, Timing
 from kube32_sim.features.preview.questions import pod_order
 from kube32_sim.features.preview.questions.plans import trial
 from kube32_sim.features.preview.questions.plans.steps import AddNodes, ApplyManifests, MakeChanges, Step
-from kube32_sim.features.preview.questions.plans.timing import DEFAULT_TIMING, Timing
 
 
 class Witness:
@@ -47,7 +47,7 @@ class Witness:
             self._has_seen_order_matter |= any(result != results[0] for result in results)
             return results
 
-        import_module("kube32_sim.cli.commands.preview_simulation")  # It imports every question.
+        import_module("kube32_sim.features.preview.ask")  # It imports every question.
         modules = [module for name, module in sys.modules.items() if name.startswith("kube32_sim.")]
         with ExitStack() as stack:
             stack.enter_context(patch.object(pod_order, "_try_orders", watch_orders))

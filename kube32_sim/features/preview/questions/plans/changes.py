@@ -1,7 +1,6 @@
-"""Do in the copy of the cluster what a suggestion of `--explain` tells the user to do."""
+"""Make the changes to a workload, to nodes and to other pods that a step of a plan lists."""
 
 from collections.abc import Sequence
-from dataclasses import replace
 
 import orjson
 from kube32_controllers.common.util.source import to_resource
@@ -15,27 +14,21 @@ from kube32_sim.apis.core.pod.validation.annotations import DELETION_COST
 from kube32_sim.apis.core.quota_usage import compute_scoped_usage
 from kube32_sim.client import PODS as POD_RESOURCE
 from kube32_sim.client import PRIORITY_CLASSES
-from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.cluster_copy.change_log import find_workload, list_workload_pods, without_node
 from kube32_sim.features.preview.cluster_copy.new_nodes import schedule_by_size
 from kube32_sim.features.preview.cluster_copy.pod_roles import honors_deletion_cost, needs_place
+from kube32_sim.features.preview.cluster_copy.replicas import get_owner, list_replicas
 from kube32_sim.features.preview.cluster_copy.retries import postpone_retries, retry_failed_daemons
 from kube32_sim.features.preview.cluster_copy.running import MAX_JOB_BACKOFF, ClusterCopy
 from kube32_sim.features.preview.cluster_copy.stand_ins import build_twin
-from kube32_sim.features.preview.questions.apply.manifests import Applier, list_workloads
+from kube32_sim.features.preview.cluster_copy.timing import Timing
+from kube32_sim.features.preview.questions.apply.manifests import Applier
 from kube32_sim.features.preview.questions.plans.steps import (
-    AddNodes,
-    ApplyManifests,
-    DeletePods,
     MakeChanges,
-    Plan,
     ProposedChange,
-    Step,
 )
-from kube32_sim.features.preview.questions.plans.timing import Timing
 from kube32_sim.features.preview.results import Workload
 from kube32_sim.features.preview.source.decoding import RESOURCE_TYPES
-from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS, WORKLOAD_KINDS
 from kube32_sim.storage.objects import StoredObject
 
 _PRIORITY_CLASS = "suggested"
@@ -50,49 +43,6 @@ def apply_changes(changes: Sequence[ProposedChange], pod: JsonObject) -> JsonObj
     for change in changes:
         pod = change.apply_to(pod)
     return pod
-
-
-def get_owner(cluster: ClusterCopy, workload: Workload) -> StoredObject | None:
-    """Return a workload that has a pod template and a simulated controller, or else None."""
-    if workload.kind not in WORKLOAD_KINDS:
-        return None
-    return cluster.store.get(SCHEDULING_KINDS[workload.kind], f"{workload.namespace}/{workload.name}")
-
-
-def list_replicas(cluster: ClusterCopy, workload: Workload) -> list[JsonObject]:
-    """Return the pods of a workload that are not being deleted, even if the copy lacks the workload's own object."""
-    store = cluster.store
-    if workload.kind == "Pod":
-        owner = store.get(PODS, f"{workload.namespace}/{workload.name}")
-    else:
-        owner = get_owner(cluster, workload)
-    if owner:
-        return [pod.get_object() for pod in list_workload_pods(store, owner) if not pod.deleting]
-    # Search the JSON for the name first, to avoid decoding every pod of the namespace.
-    named = (pod for pod in store.list(PODS, workload.namespace) if workload.name.encode() in pod.raw)
-    return [
-        pod.get_object() for pod in named if not pod.deleting and find_workload(store, pod.get_object()) == workload
-    ]
-
-
-def build_plan(
-    changes: Sequence[ProposedChange], pod: JsonObject, workload: Workload, manifests: Sequence[Manifest]
-) -> Plan:
-    """Return the steps that make changes for a pod of a workload, and then apply the manifests.
-
-    Raises InapplicableChangeError if the workload's manifest lacks a field that is to be changed.
-    """
-    own = next((item for item in manifests if list_workloads([item]) == [workload]), None)
-    if own is not None and any(change.edit for change in changes):
-        manifests = [replace(own, obj=_edit(own.obj, changes)) if item is own else item for item in manifests]
-    plan: list[Step] = []
-    if nodes := {change.target.removeprefix("node/"): change.new_node for change in changes if change.new_node}:
-        plan.append(AddNodes(nodes))
-    if others := [change for change in changes if change.edit or change.fixed_node or change.deleted_pod]:
-        plan.append(MakeChanges(others, pod, workload, own))
-    if keys := [change.moved_pod for change in changes if change.moved_pod]:
-        plan.append(DeletePods(keys))
-    return [*plan, ApplyManifests(manifests)] if manifests else plan
 
 
 async def make_changes(cluster: ClusterCopy, step: MakeChanges, timing: Timing) -> None:
@@ -136,10 +86,13 @@ async def _edit_workload(cluster: ClusterCopy, step: MakeChanges) -> None:
             await _replace_pod(cluster, replica, changes)
 
 
-def _edit(obj: JsonObject, changes: Sequence[ProposedChange]) -> JsonObject:
-    """Return a Pod with the changes, or a workload with the changes in its template."""
+def edit_template(obj: JsonObject, changes: Sequence[ProposedChange]) -> JsonObject:
+    """Return a Pod with the changes, or a workload with the changes in its template.
+
+    Raises InapplicableChangeError if it lacks a field that is to be changed.
+    """
     if template := obj["spec"].get("template"):
-        return {**obj, "spec": {**obj["spec"], "template": _edit(template, changes)}}
+        return {**obj, "spec": {**obj["spec"], "template": edit_template(template, changes)}}
     try:
         spec = dict(apply_changes(changes, obj)["spec"])
     except LookupError:
@@ -154,7 +107,7 @@ async def _update_workload(
     cluster: ClusterCopy, workload: Workload, owner: StoredObject, changes: Sequence[ProposedChange]
 ) -> None:
     resource = to_resource(RESOURCE_TYPES[workload.kind])
-    obj = _edit(owner.copy(), changes)
+    obj = edit_template(owner.copy(), changes)
     if workload.kind == "Job":
         await cluster.client.delete(resource, owner.namespace, owner.name, options={"propagationPolicy": "Background"})
         await cluster.settle()
@@ -177,7 +130,7 @@ async def _replace_pod(cluster: ClusterCopy, pod: JsonObject, changes: Sequence[
     if stored is None:
         raise InapplicableChangeError
     resolved = ("priority", "preemptionPolicy", "overhead")
-    spec = {name: value for name, value in _edit(pod, changes)["spec"].items() if name not in resolved}
+    spec = {name: value for name, value in edit_template(pod, changes)["spec"].items() if name not in resolved}
     new = orjson.loads(orjson.dumps({"metadata": build_twin(pod)["metadata"], "spec": spec}))
     unmerge_label_keys(new)
     await cluster.store.delete(PODS, get_namespaced_name(pod), lambda current: None)

@@ -1,14 +1,16 @@
-"""Predict what applying manifests would do, and whether a race could change that."""
+"""Answer `-f`: what would applying these manifests do, and could a race change that?"""
 
 from collections.abc import Sequence
 from dataclasses import replace
+from operator import not_
 
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.cluster_copy.opening import reopen_copy
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
+from kube32_sim.features.preview.cluster_copy.timing import Timing
 from kube32_sim.features.preview.questions.apply.application import DEFAULT_OPTIONS, ApplyOptions
 from kube32_sim.features.preview.questions.apply.manifests import list_workloads
-from kube32_sim.features.preview.questions.plans.races import describe_race, iter_races_for_room
+from kube32_sim.features.preview.questions.plans.races import compare_timings, iter_races_for_room
 from kube32_sim.features.preview.questions.plans.steps import ApplyManifests
 from kube32_sim.features.preview.questions.plans.timing import list_timings
 from kube32_sim.features.preview.questions.plans.trial import carry_out
@@ -39,9 +41,13 @@ async def predict(
     if not others or prediction.rejections:
         return prediction
     async with reopen_copy(cluster, manifests) as copy:
-        for timing in others:
+
+        async def list_failing_pods(timing: Timing) -> list[str]:
+            if timing == default:
+                return prediction.list_failing_pods()
             async with copy.trial():
-                other = await carry_out(copy, plan, timing)
-            if bool(other.prediction.list_failing_pods()) != bool(prediction.list_failing_pods()):
-                return replace(prediction, failures=[*prediction.failures, describe_race(copy, default, timing)])
-    return prediction
+                return (await carry_out(copy, plan, timing)).prediction.list_failing_pods()
+
+        comparison = await compare_timings([default, *others], list_failing_pods, not_, witnesses=others)
+        race = comparison.find_race(copy)
+    return replace(prediction, failures=[*prediction.failures, race]) if race else prediction
