@@ -216,7 +216,8 @@ def _derive_options(spec: ControlPlaneSpec, parent: ServeOptions | None) -> Serv
         # A preview reports only the final state, so pods can start and stop without the usual delays.
         options = replace(options, pod_start_latency=0, pod_stop_latency=0)
     options = replace(options, profile=spec.profile.system, scheduler_profile=spec.profile.scheduler)
-    if not spec.is_simulator and spec.profile.is_upstream:
+    has_firmware = spec.profile.get_traits(spec.firmware).has_firmware
+    if not spec.is_simulator and not has_firmware:
         return replace(
             options,
             storage_provisioners=("*",),
@@ -225,7 +226,7 @@ def _derive_options(spec: ControlPlaneSpec, parent: ServeOptions | None) -> Serv
         )
     if parent is not None and parent.profile_choice.system == spec.profile.system:
         options = replace(options, **{name: getattr(parent, name) for name in INHERITED_OPTIONS})
-    return replace(options, strict=spec.is_strict, firmware=None if spec.profile.is_upstream else spec.firmware.name)
+    return replace(options, strict=spec.is_strict, firmware=spec.firmware.name if has_firmware else None)
 
 
 class _FreezingRuntime(ContainerRuntime):

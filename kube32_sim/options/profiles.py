@@ -19,11 +19,6 @@ class ProfileChoice(NamedTuple):
     scheduler: SchedulerName
 
     @property
-    def is_upstream(self) -> bool:
-        """Whether the system is Kubernetes rather than kube32."""
-        return self.system == "kubernetes"
-
-    @property
     def overrides_scheduler(self) -> bool:
         """Whether the scheduler is not the system's own."""
         return self.scheduler != self.system

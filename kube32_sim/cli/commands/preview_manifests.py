@@ -89,7 +89,11 @@ def _choose_scheduler(state: ClusterState) -> str:
 def _choose_firmware(profile: ProfileChoice, state: ClusterState) -> str:
     """Return the firmware of a running simulator. For another source, detect a release, and print that choice."""
     released = next(filter(list_constant_resources, state.nodes), None)
-    if released is None or (state.is_live and state.server_profile) or profile.is_upstream:
+    if (
+        released is None
+        or (state.is_live and state.server_profile)
+        or not profile.get_traits(state.firmware).has_firmware
+    ):
         return state.firmware.name
     reason = f"node {get_name(released)} has the annotation {MEMORY_FREE_ANNOTATION}"
     print_stderr(f"Using --firmware {RELEASE_0_1.name} because {reason}")

@@ -99,7 +99,7 @@ def _find_node_omission(cluster: ClusterCopy, name: str, pod: StoredObject) -> O
     if name in cluster.scope.failed_nodes or not _may_lose_pods(node):
         return None
     taints = node.get_object()["spec"].get("taints") or ()
-    for taint in taints if cluster.is_upstream else ():
+    for taint in taints if cluster.traits.evicts_for_any_taint else ():
         seconds = compute_tolerated_seconds(pod.get_object(), taint["key"], taint.get("value", ""))
         if taint.get("effect") == NO_EXECUTE and seconds < inf:
             return Omission.TOLERATION_EXPIRES

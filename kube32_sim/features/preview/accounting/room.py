@@ -47,7 +47,7 @@ def list_future_pods(cluster: ClusterCopy, omitted: Iterable[tuple[StoredObject,
         for stored, omission in waiting[:MAX_FUTURE_PODS]
     ]
     planned = chain(_iter_stopping_pods(cluster), _iter_waiting_replicas(cluster), _iter_job_pods(cluster))
-    return [*existing, *islice(planned if cluster.is_upstream else (), MAX_FUTURE_PODS)]
+    return [*existing, *islice(planned if cluster.traits.has_upstream_workloads else (), MAX_FUTURE_PODS)]
 
 
 def count_shortages(pods: Iterable[FuturePod], algorithm: SchedulingAlgorithm) -> Counter[Shortage]:

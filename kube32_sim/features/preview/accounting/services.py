@@ -54,7 +54,9 @@ def _has_manual_target(cluster: ClusterCopy, service: StoredObject) -> bool:
     changed = cluster.experiment.undo
     slices = (cluster.store.get(resource, key) for resource, key in changed if resource == ENDPOINT_SLICES)
     served = {f"{item.namespace}/{item.labels.get('kubernetes.io/service-name')}" for item in slices if item}
-    has_endpoints = cluster.is_upstream and ((ENDPOINTS, service.key) in changed or service.key in served)
+    has_endpoints = not cluster.traits.computes_endpoints and (
+        (ENDPOINTS, service.key) in changed or service.key in served
+    )
     return has_endpoints or service.get_object()["spec"].get("type") == "ExternalName"
 
 

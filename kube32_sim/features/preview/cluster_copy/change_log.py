@@ -131,7 +131,7 @@ class ChangeLog:
     _evaluator: NodeEvaluator | None = None
 
     @property
-    def is_upstream(self) -> bool:
+    def is_kube_scheduler(self) -> bool:
         """Whether the algorithm is kube-scheduler's, which binds a pod only after its creation."""
         return isinstance(self.algorithm, KubernetesAlgorithm)
 
@@ -201,7 +201,7 @@ class ChangeLog:
         if not decision.node and not decision.victims:
             # The kube32 scheduler tells the client why a standalone pod does not fit when the pod is created. Record
             # that first reason, because boards report different free amounts once the earlier pods have started.
-            if is_first and not self.is_upstream and get_controller_of(pod) is None:
+            if is_first and not self.is_kube_scheduler and get_controller_of(pod) is None:
                 self.refusals[info.uid] = self.evaluate(info, Decision(None, decision.message))
             return
         record = self.evaluate(info, decision)
@@ -234,7 +234,7 @@ class ChangeLog:
             record.tied = tuple(tied)
         if self.details and not self.algorithm.find_unsupported_reason(info):
             if self._evaluator is None:
-                self._evaluator = (PluginEvaluator if self.is_upstream else NodeEvaluator)(self.algorithm)
+                self._evaluator = (PluginEvaluator if self.is_kube_scheduler else NodeEvaluator)(self.algorithm)
             record.node_results = self._evaluator.evaluate(spec, node, self.limit)
             record.omitted = len(self.algorithm.cache.table.nodes) - len(record.node_results)
         return record

@@ -60,7 +60,7 @@ from kube32_sim.features.preview.source.references import (
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Kind
 from kube32_sim.features.snapshot.invariants import check_invariants
-from kube32_sim.options import KUBE32_TRAITS, KUBERNETES_TRAITS
+from kube32_sim.options import Traits
 from kube32_sim.scheduler.cache import SchedulerCache
 from kube32_sim.scheduler.kestrel.translation.objects import get_binding_sort_key
 from kube32_sim.storage.objects import StoredObject
@@ -139,12 +139,12 @@ class StateLoader:
     """
 
     def __init__(
-        self, control_plane: ControlPlane, state: ClusterState, *, upstream: bool, assumes_ready: bool
+        self, control_plane: ControlPlane, state: ClusterState, *, traits: Traits, assumes_ready: bool
     ) -> None:
         self._control_plane = control_plane
         self._registry = control_plane.registry
         self._state = state
-        self._upstream = upstream
+        self._traits = traits
         self._assumes_ready = assumes_ready
         self._long_ago = format_rfc3339(control_plane.registry.clock.now() - 86400)
         self._objects: Objects = defaultdict(dict)
@@ -175,7 +175,7 @@ class StateLoader:
         safe = {
             key: obj for key, obj in planned.items() if not self._check_invariants(obj, RESOURCE_TYPES[obj["kind"]])
         }
-        adopt_pods(self._objects, safe, self._result.warnings, replica_sets=self._upstream)
+        adopt_pods(self._objects, safe, self._result.warnings, replica_sets=self._traits.has_upstream_workloads)
         inspect_owners(self._objects, manifests, self._result)
         inspect_pods(self._objects, self._registry.clock.now(), self._result)
         pause_named_controllers(self._objects, manifests, self._result)
@@ -245,8 +245,7 @@ class StateLoader:
             self._add(kind, {**obj, **type_meta})
 
     def _check_invariants(self, obj: JsonObject, resource_type: ResourceType) -> list[FieldError]:
-        traits = KUBERNETES_TRAITS if self._upstream else KUBE32_TRAITS
-        return check_invariants(obj, resource_type, self._registry.lookup, traits=traits)
+        return check_invariants(obj, resource_type, self._registry.lookup, traits=self._traits)
 
     def _warn_about_ignored(self, obj: JsonObject, problem: str) -> None:
         self._result.warnings.add(
@@ -329,7 +328,7 @@ class StateLoader:
     def _sample_injections(self) -> None:
         kind = UNKNOWN_WEBHOOK_CONFIGURATION["kind"]
         is_listed = self._state.has_listed(kind)
-        if not self._upstream or (is_listed and not self._objects[kind]):
+        if self._traits.has_firmware or (is_listed and not self._objects[kind]):
             return
         self._result.samples = find_samples(self._objects)
         if self._result.samples and not is_listed:

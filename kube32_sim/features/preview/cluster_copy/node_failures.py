@@ -30,7 +30,7 @@ async def fail_nodes(cluster: ClusterCopy, nodes: Collection[str]) -> list[str]:
     pods = list_movable_pods(cluster, nodes)
     await cluster.silence_kubelets(nodes)
     await _wait_for_recovery(cluster, nodes, pods)
-    unevicted = _list_unevicted_pods(cluster, pods) if cluster.is_upstream and len(nodes) > 1 else []
+    unevicted = _list_unevicted_pods(cluster, pods) if cluster.traits.limits_zone_evictions and len(nodes) > 1 else []
     cluster.warnings.add(Kind.EVICTIONS_STOPPED, unevicted)
     return unevicted
 
@@ -56,7 +56,7 @@ async def _wait_for_recovery(cluster: ClusterCopy, nodes: Collection[str], pods:
     tolerated = (item.get("tolerationSeconds") or 0 for pod in pods for item in pod["spec"].get("tolerations") or ())
     longest = min(max(tolerated, default=0), MAX_TOLERATION)
     await cluster.settle(DETECTION_PERIOD + longest, until=lambda: not list_movable_pods(cluster, nodes))
-    for pod in list_movable_pods(cluster, nodes) if cluster.is_upstream else ():
+    for pod in list_movable_pods(cluster, nodes) if not cluster.traits.unbinds_lost_pods else ():
         if compute_tolerated_seconds(pod, "node.kubernetes.io/unreachable", "") > MAX_TOLERATION:
             cluster.warnings.add(Kind.FAILURE_TOLERATED, get_namespaced_name(pod))
         else:

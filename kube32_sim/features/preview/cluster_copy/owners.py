@@ -56,7 +56,7 @@ def adopt_pods(
             continue
         has_revisions = replica_sets and workload["metadata"]["uid"] in with_history
         if kind in ("Deployment", "DaemonSet", "StatefulSet") and not has_revisions:
-            _relabel(objects, workload, pods, upstream=replica_sets)
+            _relabel(objects, workload, pods, has_upstream_hashes=replica_sets)
         for pod in pods:
             _set_controller(pod, workload)
     for replica_set in objects["ReplicaSet"].values():
@@ -197,24 +197,24 @@ def _build_replica_set(deployment: JsonObject, template: JsonObject, pod_hash: s
     return replica_set
 
 
-def _relabel(objects: Objects, workload: JsonObject, pods: Iterable[JsonObject], *, upstream: bool) -> None:
+def _relabel(objects: Objects, workload: JsonObject, pods: Iterable[JsonObject], *, has_upstream_hashes: bool) -> None:
     """Give the up-to-date pods of a workload the hash that the simulator's controller expects."""
     label = HASH_LABEL if workload["kind"] == "Deployment" else REVISION_LABEL
     pod_hash = compute_template_hash(workload["spec"]["template"])
     if workload["kind"] == "StatefulSet":
         pod_hash = f"{get_name(workload)}-{pod_hash}"
-    elif not upstream:
+    elif not has_upstream_hashes:
         pod_hash = compute_pod_template_hash(workload) if label == HASH_LABEL else compute_revision_hash(workload)
     for pod in pods:
         is_hashed = has_hash(get_labels(pod), label, pod_hash)
-        if is_hashed and not upstream:
+        if is_hashed and not has_upstream_hashes:
             continue
         # kube32's form of a hash has another length, and upstream's controllers accept only their own.
         if is_hashed or _is_current(objects, workload, pod):
             _set_label(pod, label, pod_hash)
         elif label not in get_labels(pod):
             _set_label(pod, label, OUTDATED)
-    if upstream and "status" in workload:
+    if has_upstream_hashes and "status" in workload:
         workload["status"] = {key: value for key, value in workload["status"].items() if key != "collisionCount"}
 
 

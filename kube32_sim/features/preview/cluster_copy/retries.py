@@ -70,7 +70,7 @@ async def retry_failed_daemons(cluster: ClusterCopy) -> None:
     Kubernetes' controller keeps doing so after a backoff, but in the copy it is at rest until its DaemonSet changes.
     """
     store = cluster.store
-    deleted = cluster.experiment.log.deleted.values() if cluster.is_upstream else ()
+    deleted = cluster.experiment.log.deleted.values() if cluster.traits.has_upstream_workloads else ()
     nodes = sorted({pod["spec"].get("nodeName", "") for pod in deleted} - {""})
     pods = (pod for node in nodes for pod in store.list_by_field(PODS, "spec.nodeName", node))
     failed = (pod for pod in pods if pod.get_field_value("status.phase") == "Failed")

@@ -141,7 +141,8 @@ class ClusterCopy:
         self.state = state
         self.profile = choose_preview_profile(state, profile)
         self.max_pods = max_pods
-        self.is_strict = state.is_strict and not self.is_upstream
+        self.traits = self.profile.get_traits(state.firmware)
+        self.is_strict = state.is_strict and self.traits.has_firmware
         self.factory = factory
         self.admission = admission
         self.reserved_names: set[tuple[str, str]] = set()
@@ -153,7 +154,7 @@ class ClusterCopy:
         self.scores_by_reports = has_boards and algorithm.model.policy.scores_by_allocatable
         # Without a delay, a pod could stop, or start and be reported, in the middle of a pass of kube32's controllers.
         # The next new pod would then get room for which it has to compete with pending pods in a cluster.
-        works_in_passes = not self.is_upstream
+        works_in_passes = not self.traits.has_upstream_workloads
         # Where a victim's replacement goes depends on whether the preemptor has started on its board by then.
         depends_on_started_pods = self.scores_by_reports or (has_boards and algorithm.model.counts_charges)
         spec = ControlPlaneSpec(
@@ -199,19 +200,14 @@ class ClusterCopy:
         """The warnings for the user. During a trial they are the trial's own, unless it keeps its warnings."""
         return self.experiment.warnings
 
-    @property
-    def is_upstream(self) -> bool:
-        """Whether the controllers are those of Kubernetes rather than of kube32."""
-        return self.profile.is_upstream
-
     async def load(self, manifests: Sequence[Manifest]) -> None:
         """Load the state, and whatever `manifests` need that could not be read. Nothing runs yet."""
         cache = self.scheduler.cache
         related = cache.model.related_kinds
         self.store.subscribe(cache.observe, related)
         # Only kube32's scheduler requires a Ready condition. The others place pods on a handwritten Node without one.
-        assumes_ready = self.is_upstream or self.profile.scheduler != "kube32"
-        loader = StateLoader(self._control_plane, self.state, upstream=self.is_upstream, assumes_ready=assumes_ready)
+        assumes_ready = not self.traits.has_firmware or self.profile.scheduler != "kube32"
+        loader = StateLoader(self._control_plane, self.state, traits=self.traits, assumes_ready=assumes_ready)
         with pause_gc():
             self.loaded = await loader.load(manifests, cache)
         self.scope = RunScope(self.store, self.loaded, {manifest.kind for manifest in manifests}, hooks=set())

@@ -165,7 +165,7 @@ class StandIns:
         failed_pods[key] += 1
         if cluster.store.get(PODS, key) is not None or failed_pods[key] > MAX_FAILED_PODS:
             return
-        if cluster.is_upstream:
+        if cluster.traits.has_upstream_workloads:
             try:
                 await cluster.client.create(POD_RESOURCE, pod["metadata"]["namespace"], deepcopy(build_twin(pod)))
                 return

@@ -28,7 +28,7 @@ def list_stuck_pods(cluster: ClusterCopy) -> list[StoredObject]:
     Kubernetes does, but a daemon's replacement goes to the same node.
     """
     store = cluster.store
-    kinds = ("DaemonSet",) if cluster.is_upstream else ("Deployment", "DaemonSet")
+    kinds = ("DaemonSet",) if cluster.traits.has_upstream_workloads else ("Deployment", "DaemonSet")
     failed = (pod for pod in store.list(PODS) if pod.get_field_value("status.phase") == "Failed" and not pod.deleting)
     rejected = (pod for pod in failed if pod.get_object()["status"].get("reason", "").startswith("OutOf"))
     replicas = (pod for pod in rejected if find_workload(store, pod.get_object()).kind in kinds)

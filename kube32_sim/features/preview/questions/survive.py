@@ -166,7 +166,7 @@ async def _fail_nodes(
         _note_attached_volumes(cluster, pods)
         unevicted = (await carry_out(cluster, [FailNodes(nodes)])).unevicted
         stranded = list(dict.fromkeys((*await check.find_stranded_pods(pods, nodes), *unevicted)))
-    if cluster.is_upstream:
+    if not cluster.traits.unbinds_lost_pods:
         bare = (get_namespaced_name(pod) for pod in pods if get_controller_of(pod) is None)
         cluster.warnings.add(Kind.POD_NOT_RECREATED, (key for key in bare if key in stranded))
     return stranded

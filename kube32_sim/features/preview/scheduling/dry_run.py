@@ -75,7 +75,7 @@ class DryRunScheduler:
         self.kubelet_nodes = kubelet_nodes
         # The kubernetes algorithm has filters that `policy` does not describe, so callers must ask the algorithm
         # itself.
-        self.is_upstream = isinstance(algorithm, KubernetesAlgorithm)
+        self.is_kube_scheduler = isinstance(algorithm, KubernetesAlgorithm)
         self.warnings = warnings
         self.list_existing = list_existing
         self._ledgers: dict[str, ResourceLedger | None] = {}
@@ -178,7 +178,7 @@ class DryRunScheduler:
     def override_node(self, obj: JsonObject) -> Iterator[None]:
         """Apply the cordon, taints and conditions of a modified Node until the block exits."""
         with self.cache.transaction():
-            if self.is_upstream:
+            if self.is_kube_scheduler:
                 self.cache.put_node(obj, get_revision(obj))
             else:
                 record = self.cache.model.read_node(obj)

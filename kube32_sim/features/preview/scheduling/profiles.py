@@ -10,7 +10,7 @@ from kube32_sim.features.preview.scheduling.dry_run import BoundPod, DryRunSched
 from kube32_sim.features.preview.scheduling.kestrel_input import load_kestrel
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Warnings
-from kube32_sim.options import KubeletRules
+from kube32_sim.options import BASELINE, KubeletRules
 from kube32_sim.options.profiles import ProfileChoice, choose_profile
 from kube32_sim.scheduler.algorithms import create_algorithm
 from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
@@ -67,5 +67,5 @@ def detect_profile(nodes: Sequence[JsonObject]) -> tuple[str, str]:
 
 def find_strict_conflict(*profiles: ProfileChoice | None, effect: str = "enforces kube32's limits") -> str | None:
     """Return why a preview cannot be strict, or have another `effect`, given its own profile and its server's."""
-    is_upstream = any(profile and profile.is_upstream for profile in profiles)
-    return f"{effect} and cannot be used with --profile kubernetes" if is_upstream else None
+    lacks_firmware = any(profile and not profile.get_traits(BASELINE).has_firmware for profile in profiles)
+    return f"{effect} and cannot be used with --profile kubernetes" if lacks_firmware else None

@@ -46,11 +46,6 @@ class ClusterState:
         return self.server_profile.system if self.server_profile else None
 
     @property
-    def simulates_upstream(self) -> bool:
-        """Whether the state is that of a simulator with the `kubernetes` profile."""
-        return self.server_profile is not None and self.server_profile.is_upstream
-
-    @property
     def is_strict(self) -> bool:
         return bool(self.server_options.get("strict"))
 

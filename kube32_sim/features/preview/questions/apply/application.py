@@ -44,6 +44,7 @@ from kube32_sim.features.preview.results import Placement, Prediction, Workload,
 from kube32_sim.features.preview.source.decoding import RESOURCE_TYPES
 from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS, WORKLOAD_KINDS
 from kube32_sim.features.preview.warnings import Kind
+from kube32_sim.options import Traits
 from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
 from kube32_sim.storage.objects import StoredObject
 
@@ -152,7 +153,7 @@ class Application:
             failures += controller_errors
         failures += _iter_missing_controllers(cluster, workloads.values())
         failures += _check_quota_delays(cluster, outcomes)
-        if cluster.is_upstream and not any(outcome.stuck for outcome in outcomes):
+        if cluster.traits.has_upstream_workloads and not any(outcome.stuck for outcome in outcomes):
             failures += _iter_rollout_races(cluster)
         return Prediction(
             placements,
@@ -214,7 +215,7 @@ def _check_quota_delays(cluster: ClusterCopy, outcomes: Sequence[WorkloadOutcome
     rollouts = log.denied_by_quota & {item.workload for item in outcomes if item.deleted}
     stuck = {item.workload for item in outcomes if item.stuck}
     stalls: list[str] = []
-    for workload in log.delayed_by_quota if cluster.is_upstream else ():
+    for workload in log.delayed_by_quota if cluster.traits.has_upstream_workloads else ():
         if workload in stuck:
             continue
         name = workload.display_name
@@ -271,7 +272,7 @@ def _find_existing_workloads(
     for manifest in manifests:
         if is_workload(manifest) and not list_hook_events(manifest) and (owner := applier.find_existing(manifest)):
             # kube32 never replaces a failed pod of these kinds, so it keeps the place of a replica.
-            keeps_failed = not cluster.is_upstream and manifest.kind in ("Deployment", "DaemonSet")
+            keeps_failed = not cluster.traits.has_upstream_workloads and manifest.kind in ("Deployment", "DaemonSet")
             owned = list_workload_pods(cluster.store, owner)
             pods = [pod for pod in owned if is_active(pod.get_object()) or (keeps_failed and not pod.deleting)]
             existing.append(_ExistingWorkload(manifest, owner, pods))
@@ -347,14 +348,14 @@ def _summarize_update(cluster: ClusterCopy, old: _ExistingWorkload, placements: 
         is_short = before != after and is_denied and len(placed) < len(deleted)
     else:
         is_short = _lacks_replicas(manifest.kind, current.get_object())
-    is_short = is_short and cluster.is_upstream
+    is_short = is_short and cluster.traits.has_upstream_workloads
     return WorkloadOutcome(
         workload.display_name,
         workload.namespace,
         kept=[pod.get_object() for pod in remaining if pod.get_field_value("spec.nodeName") and pod.name not in placed],
         deleted=deleted,
         placed=len(placed),
-        stuck=is_short or _is_stuck(manifest.kind, current.get_object(), upstream=cluster.is_upstream),
+        stuck=is_short or _is_stuck(manifest.kind, current.get_object(), cluster.traits),
     )
 
 
@@ -365,11 +366,11 @@ def _lacks_replicas(kind: str, workload: JsonObject) -> bool:
     return bool((get_nested(workload, "status.replicas") or 0) < workload["spec"].get("replicas", 1))
 
 
-def _is_stuck(kind: str, workload: JsonObject, *, upstream: bool) -> bool:
+def _is_stuck(kind: str, workload: JsonObject, traits: Traits) -> bool:
     """Return whether a settled workload still has pods that its strategy should have replaced."""
     spec = workload["spec"]
     status = workload.get("status") or {}
-    if upstream and find_rollout_hold(spec):
+    if traits.has_upstream_workloads and find_rollout_hold(spec):
         return False
     if kind == "DaemonSet":
         outdated = status.get("currentNumberScheduled", 0) - status.get("updatedNumberScheduled", 0)
@@ -389,6 +390,6 @@ def _iter_stuck_replicas(cluster: ClusterCopy, outcomes: Sequence[WorkloadOutcom
 
 
 def _iter_missing_controllers(cluster: ClusterCopy, workloads: Iterable[Manifest]) -> Iterator[str]:
-    for manifest in workloads if not cluster.is_upstream else ():
+    for manifest in workloads if not cluster.traits.has_upstream_workloads else ():
         if manifest.kind in UPSTREAM_ONLY_KINDS and count_requested_pods(manifest, 0):
             yield f"the pods of {manifest.kind}/{manifest.name} would not be created"

@@ -202,7 +202,7 @@ class Applier:
     def _report_server_warnings(self, manifest: Manifest) -> None:
         cluster = self._cluster
         # A real Kubernetes cluster would not warn about what the simulator lacks, such as an Ingress controller.
-        is_real_kubernetes = cluster.is_upstream and not cluster.state.server_profile
+        is_real_kubernetes = not cluster.traits.has_firmware and not cluster.state.server_profile
         for text in self._received_warnings:
             if not (is_real_kubernetes and "kube32" in text):
                 cluster.warnings.add(Kind.SERVER, f"{manifest.kind}/{manifest.name}", text=text)
@@ -235,7 +235,7 @@ class Applier:
         if deprecation := get_deprecation_warning(resource_type):
             self._received_warnings.append(deprecation)
         obj = self._decode(manifest, resource_type)
-        if not cluster.is_upstream and resource_type.group_resource in PERSISTED_RESOURCES:
+        if cluster.traits.has_firmware and resource_type.group_resource in PERSISTED_RESOURCES:
             # kubectl's copy of the manifest doubles the space that the object takes in a board's store.
             obj["metadata"]["annotations"] = {**get_annotations(obj), LAST_APPLIED: format_last_applied(obj)}
         # The Node is written with its kubelet's status below, so the server cannot give this warning itself.
@@ -255,7 +255,7 @@ class Applier:
             kind = "strategic" if resource_type.schema else "merge"
             result = await self._client.patch(resource, manifest.namespace, manifest.name, patch, kind=kind)
         self.applied.append((manifest, result))
-        if not cluster.is_upstream:
+        if cluster.traits.has_firmware:
             rules = WarningRules(
                 type(cluster.scheduler.algorithm),
                 cluster.state.firmware,
@@ -276,7 +276,7 @@ class Applier:
         """Return the object to send. Raise PreviewError or ApiError for the fields that strict validation rejects."""
         obj = strip_server_fields(manifest)
         if resource_type.schema:
-            lenient = not self._cluster.is_upstream
+            lenient = self._cluster.traits.has_firmware
             decode_strictly(replace(manifest, obj=obj), resource_type, self._cluster.warnings, lenient=lenient)
         else:
             content = {name: value for name, value in obj.items() if name not in ("apiVersion", "kind")}

@@ -148,7 +148,7 @@ class PlacementReporter:
 
         evicted = sum(victim.is_direct for victim in victims)
         message = f"Successfully assigned {latest.key} to {node}"
-        gives_reason = bool(evicted) and self._log.is_upstream
+        gives_reason = bool(evicted) and self._log.is_kube_scheduler
         if gives_reason:
             message = record.message
         elif evicted:

@@ -25,7 +25,6 @@ from kube32_sim.features.preview.scheduling.kestrel_input import (
 from kube32_sim.features.preview.scheduling.profiles import create_dry_run
 from kube32_sim.features.preview.source.kinds import DYNAMIC_ADMISSION_KINDS
 from kube32_sim.features.preview.warnings import Kind
-from kube32_sim.options import KUBERNETES_TRAITS
 
 UPSTREAM_ONLY_KINDS = ("StatefulSet", "ReplicaSet", "ReplicationController", "HorizontalPodAutoscaler")
 
@@ -68,11 +67,13 @@ def check_applied_objects(
                 name,
                 reason="CronJobs are skipped; to preview one, create a Job manifest from its spec.jobTemplate",
             )
-        elif manifest.kind in UPSTREAM_ONLY_KINDS and not cluster.is_upstream:
+        elif manifest.kind in UPSTREAM_ONLY_KINDS and not cluster.traits.has_upstream_workloads:
             continue  # The server has warned that kube32 lacks this kind.
         elif is_workload(manifest) and not pod_counts[manifest.display_name] and manifest not in updated:
             cluster.warnings.add(Kind.NO_PODS, name, reason=_explain_no_pods(obj))
-        elif manifest in updated and cluster.is_upstream and (reason := find_rollout_hold(obj["spec"])):
+        elif (
+            manifest in updated and cluster.traits.has_upstream_workloads and (reason := find_rollout_hold(obj["spec"]))
+        ):
             cluster.warnings.add(Kind.ROLLOUT_HELD, name, setting=reason)
         if manifest.kind == "Job" and _has_later_indexes(cluster, obj, pod_counts[manifest.display_name]):
             cluster.warnings.add(Kind.NOT_CHECKED, name, reason="the scripts of indexes that start later are not run")
@@ -164,7 +165,7 @@ def _check_boards(cluster: ClusterCopy, placements: Sequence[Placement]) -> None
     started = [(item.node, item.final_pod) for item in placements if item.would_run]
     from_server = {warning.get_field("text") for warning in cluster.warnings if warning.kind is Kind.SERVER}
     state = cluster.state
-    traits = KUBERNETES_TRAITS if state.simulates_upstream else state.firmware.traits
+    traits = state.server_profile.get_traits(state.firmware) if state.server_profile else state.firmware.traits
     for hint in collect_hints(state.nodes, stuck, state.firmware, traits=traits, scheduler=cluster.profile.scheduler):
         if hint not in from_server:
             cluster.warnings.add(Kind.TOO_LARGE_FOR_BOARDS, map(get_namespaced_name, stuck), hint=hint)

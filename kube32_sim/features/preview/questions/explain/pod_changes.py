@@ -189,7 +189,7 @@ def _find_largest_fitting_amount(scheduler: DryRunScheduler, request: ContainerR
 def _resize(scheduler: DryRunScheduler, request: ContainerRequest, pod: JsonObject, amount: int) -> JsonObject:
     """Return the pod as it would be admitted with another amount. A firmware's overhead depends on the pod's memory."""
     resized = request.with_amount(pod, amount)
-    if scheduler.rules.firmware.sets_overhead and not scheduler.is_upstream:
+    if scheduler.rules.firmware.sets_overhead and not scheduler.is_kube_scheduler:
         set_overhead(resized)
     return resized
 
@@ -252,7 +252,7 @@ def propose_relaxations(scheduler: DryRunScheduler, pod: JsonObject) -> Iterator
     if scheduler.policy.taints or scheduler.policy.affinity:
         yield from _propose_affinity_removals(pod)
         yield from _propose_tolerations(scheduler, pod)
-    if scheduler.is_upstream:
+    if scheduler.is_kube_scheduler:
         yield from _propose_spread_and_port_changes(pod)
     if not scheduler.policy.affinity:
         yield from _propose_unblocking_changes(pod)

@@ -87,7 +87,7 @@ class CapacityAnalysis:
             subject = "the ContainerBehaviors that select nodes"
             self._warnings.add(Kind.NOT_CHECKED, subject, reason="the count is only about room")
         # An autoscaler would change the number of pods. kube32 has none, and its server must get to say so.
-        skipped = ("HorizontalPodAutoscaler",) if self._cluster.is_upstream else ()
+        skipped = ("HorizontalPodAutoscaler",) if self._cluster.traits.has_upstream_workloads else ()
         manifests = [item for item in manifests if not list_hook_events(item) and item.kind not in skipped]
         self._workloads = list(filter(_is_counted, manifests))
         requested = _resolve_counts(self._workloads, counts)

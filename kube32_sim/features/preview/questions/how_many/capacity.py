@@ -221,7 +221,7 @@ class CapacityPlanner:
         return batch
 
     def _consumes_capacity(self, pod: BoundPod) -> bool:
-        if self.scheduler.is_upstream or pod.node in self.scheduler.kubelet_nodes:
+        if self.scheduler.is_kube_scheduler or pod.node in self.scheduler.kubelet_nodes:
             return True  # kube-scheduler counts pods, and a board charges memory even to a pod that requests none.
         spec = pod.entry.spec
         # Every pod has a charge, so only the amounts before it tell whether the pod requests something.

@@ -116,7 +116,7 @@ class Estimate:
         # Of the conditions to which new nodes contribute alike, only the one that lacks the most room matters.
         conditions.sort(key=lambda item: item.demand - item.existing)
         self._conditions = {(item.per_node, item.loses_new_node): item for item in conditions}.values()
-        zones = failures if cluster.is_upstream and not fails_single_nodes else {}
+        zones = failures if cluster.traits.limits_zone_evictions and not fails_single_nodes else {}
         self.zone_limits = dict(self._iter_zone_limits(state.nodes, zones))
         self._ranked: list[list[Purchase]] = [[(0,) * len(samples)]]
 

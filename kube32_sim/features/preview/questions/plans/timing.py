@@ -53,7 +53,7 @@ def _iter_arrivals(cluster: ClusterCopy, applied: Sequence[Manifest], explained:
     has_daemons = cluster.store.count(DAEMONSETS) > 0 or any(item.kind == "DaemonSet" for item in new_workloads)
     has_movable_pods = bool(new_workloads) or not all(map(is_tied_to_node, pending))
     # Kubernetes' controller binds its pods before a node is Ready, if it does not leave that to the scheduler.
-    are_daemons_first = cluster.is_upstream and cluster.binds_daemon_pods
+    are_daemons_first = cluster.traits.has_upstream_workloads and cluster.binds_daemon_pods
     is_one_by_one = fills_nodes_one_by_one(cluster)
     has_daemon_race = has_daemons and has_movable_pods and not are_daemons_first
     if has_daemon_race or (is_one_by_one and (len(pending) > 1 or new_workloads)):
@@ -78,7 +78,7 @@ def _iter_early_reports(cluster: ClusterCopy, manifests: Sequence[Manifest]) -> 
     """
     kinds = [workload.kind for workload in list_workloads(manifests)]
     bare_pods = kinds.count("Pod")
-    if cluster.scores_by_reports and not cluster.is_upstream and bare_pods < len(kinds):
+    if cluster.scores_by_reports and not cluster.traits.has_upstream_workloads and bare_pods < len(kinds):
         groups = range(min(bare_pods, MAX_BOARD_GROUPS))
         yield from (Timing(early_groups=early) for size in groups for early in combinations(groups, size + 1))
 
@@ -93,7 +93,7 @@ def _races_with_controllers(cluster: ClusterCopy, manifests: Iterable[Manifest])
     has_early_controller = any(manifest.kind != "Pod" for manifest in workloads[:-1])
     priorities = [_get_declared_priority(manifest) for manifest in workloads]
     has_mixed_priorities = any(priority != priorities[0] for priority in priorities)
-    return cluster.is_upstream and (has_early_controller or has_mixed_priorities)
+    return cluster.traits.has_upstream_workloads and (has_early_controller or has_mixed_priorities)
 
 
 def _get_declared_priority(manifest: Manifest) -> tuple[object, object]:
