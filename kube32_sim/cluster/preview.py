@@ -1,9 +1,9 @@
 """Assemble the temporary control plane of a preview from the components of an ordinary cluster."""
 
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Collection, Iterable
 from dataclasses import replace
 from functools import partial
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339_micro
@@ -42,6 +42,9 @@ from kube32_sim.options import ServeOptions
 from kube32_sim.storage.logs import LogStore
 from kube32_sim.storage.memory import MemoryStore
 from kube32_sim.storage.objects import DecodeCache
+
+if TYPE_CHECKING:
+    from kube32_sim.kubelet.runtime.scripts.runner import ScriptRunner
 
 # A preview makes several passes over all new pods to describe them. With a server's small cache, each pass would decode
 # every pod again. This is enough for the 5,000 pods that a request to the API can have, and their nodes and workloads.
@@ -89,6 +92,7 @@ class PreviewControlPlane:
         self.client = api.client.with_identity("kube32-sim", replace(ADMIN, is_builtin=True))
         self._controllers: ControllerManager | None = None
         self._kubelets: KubeletGroup | None = None
+        self._runtime: ContainerRuntime | None = None
         self._node_types: dict[str, NodeType | None] = {}  # by UID
 
     async def serve_custom_types(self) -> None:
@@ -123,9 +127,7 @@ class PreviewControlPlane:
             key=self._key,
         )
         self._controllers.start()
-        runtime = _FreezingRuntime(
-            registry.clock, scope.is_frozen, strict=self._options.strict or not scope.watched_pods
-        )
+        runtime = self._runtime = _FreezingRuntime(registry.clock, scope, strict=self._options.strict)
         runtime.follow_store(registry.store)
         self._kubelets = KubeletGroup(
             lambda name: self.client.with_identity(KUBELET, build_node_user(name), shared_results=True),
@@ -174,6 +176,9 @@ class PreviewControlPlane:
                 renewed["spec"] = {**renewed.get("spec", {}), **spec}
                 await store.update(LEASES, lease_key, lambda old: renewed)
         await self._kubelets.resume([(node, node_type)])
+
+    def find_failed_request(self, pod: JsonObject, container: str) -> str | None:
+        return self._runtime.find_failed_request(pod, container) if self._runtime else None
 
     async def report_before_next_pass(self, boards: Collection[str]) -> None:
         clock = self.registry.clock
@@ -230,14 +235,23 @@ def _derive_options(spec: ControlPlaneSpec, parent: ServeOptions | None) -> Serv
 
 
 class _FreezingRuntime(ContainerRuntime):
-    """A runtime whose kubelets leave some pods alone."""
+    """A runtime whose kubelets leave some pods alone, and which runs scripts only while pods are watched."""
 
-    def __init__(self, clock: Clock, is_frozen: Callable[[JsonObject], bool], *, strict: bool) -> None:
-        super().__init__(clock, LogStore(), strict=strict)
-        self._is_frozen = is_frozen
+    def __init__(self, clock: Clock, scope: RunScope, *, strict: bool) -> None:
+        super().__init__(clock, LogStore(), strict=strict or not (scope.watched_pods or scope.watched_job))
+        self._scope = scope
 
     def is_frozen(self, pod: JsonObject) -> bool:
-        return self._is_frozen(pod)
+        return self._scope.is_frozen(pod)
+
+    def get_script_runner(self) -> ScriptRunner:
+        if self._script_runner is None and self._scope.misses_services:
+            from kube32_sim.features.preview.cluster_copy.script_network import MissingServices
+            from kube32_sim.kubelet.runtime.scripts.runner import ScriptRunner
+
+            network = MissingServices(self._scope.store, self.answer_port, computes_endpoints=False)
+            self._script_runner = ScriptRunner(self.clock, network)
+        return super().get_script_runner()
 
     def warn(self, subject: str, text: str) -> None:
         """Do nothing, because the log is that of the command or of the server, where these pods do not exist."""

@@ -75,7 +75,7 @@ class PodInfo:
         message: Message of the PodScheduled condition of a pending pod.
         started: `status.startTime`, or "".
         preemption: The pod's latest preemption, if the algorithm places its victims again.
-        seq: Sequence number of the pod's first assignment to a node, or 0. Preemption prefers newer victims.
+        seq: Sequence number of the pod's nomination or first binding, or 0. Preemption prefers newer victims.
         assumed: The pod counts on `node`, but is not bound yet.
         is_preemptor: The pod is nominated, or has been bound since then and its kubelet has not tried it yet.
         lacks_config: It waits for a ConfigMap or Secret. This is set only if the model counts charges.
@@ -532,7 +532,10 @@ class SchedulerCache:
             pod.node = ""  # The victim has freed its room, but keeps its `seq` until it is requeued.
         if pod.is_requeued and previous is None and self._last_deleted and self._last_deleted.key == key:
             previous = self._last_deleted  # One write has replaced the stopped victim with this pod.
-        if pod.node or pod.nominated or pod.preemption:
+        if pod.node and previous is not None and previous.nominated and self.model.load_order:
+            # A preemptor's age counts from its binding, because that is all that a restart or a preview can recover.
+            pod.seq = next(self._sequence)
+        elif pod.node or pod.nominated or pod.preemption:
             pod.seq = (previous.seq if previous else 0) or next(self._sequence)
         elif previous is not None and not previous.nominated:
             pod.seq = previous.seq

@@ -125,4 +125,4 @@ async def _create_empty_cluster(parsed: argparse.Namespace, manifests: Sequence[
     if not parsed.profile:
         reason = detect_profile(state.nodes)[1] if state.nodes else "it is the default, and the cluster has no nodes"
         print_stderr(f"Using --profile {profile.name} because {reason}")
-    return state
+    return replace(state, is_invented=True)

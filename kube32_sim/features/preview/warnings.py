@@ -175,6 +175,14 @@ class Kind(Enum):
         "dependencies that are down",
         "the new pods may not work, because no pod is ready for {objects}",
     )
+    SERVICE_ASSUMED = Definition(
+        Severity.OPTIMISTIC,
+        "missing Services",
+        "assuming that a Service exists, because {doubt}; without it, {objects}: {problem}",
+    )
+    JOB_UNFINISHED = Definition(
+        Severity.OPTIMISTIC, "Jobs that were not run to their end", "{objects} may still fail after {bound}"
+    )
     REPLACEMENT_MAY_FAIL = Definition(
         Severity.OPTIMISTIC, "replacements that may fail", "a replacement may fail: {objects}: {problem}"
     )

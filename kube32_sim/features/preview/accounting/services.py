@@ -1,6 +1,7 @@
 """Report the Services that a change leaves without endpoints, and the new Services that never get any."""
 
 from collections.abc import Iterable, Iterator, Sequence
+from typing import Literal
 
 from kube32_sim.apimachinery.group_resources import CRON_JOBS, ENDPOINT_SLICES, ENDPOINTS, PODS, SERVICES
 from kube32_sim.apimachinery.meta import get_labels, get_nested
@@ -103,7 +104,28 @@ def report_selectors_and_ports(cluster: ClusterCopy, fates: PodFates) -> None:
             is_for_device = cluster.store.get(DEVICES.group_resource, key) is not None
             if not is_for_device and _has_new_selector(cluster, backend) and _matches_nothing(cluster, backend):
                 cluster.warnings.add(Kind.SELECTOR_UNMATCHED, key)
-            _check_named_ports(cluster, key, backend, departed)
+            for port, change in _iter_port_changes(cluster, key, backend, departed):
+                name = f'{key}:{port["port"]} ("{port["targetPort"]}")'
+                if change == "down":
+                    cluster.warnings.add(Kind.SERVICE_PORT_DOWN, name)
+                else:
+                    cluster.warnings.add(Kind.ENDPOINTS_INTERRUPTED, name, targets="Service ports")
+
+
+def iter_port_failures(cluster: ClusterCopy, fates: PodFates) -> Iterator[str]:
+    """Yield a failure for each Service that has ready pods, but that the change leaves without any usable port."""
+    for key, departed in _find_affected_services(cluster, fates).items():
+        backend = cluster.backends.find_service(key)
+        service = cluster.store.get(SERVICES, key)
+        if backend is None or service is None:
+            continue
+        spec = service.get_object()["spec"]
+        is_headless = spec.get("clusterIP") == "None"  # Its name leads to the pods, on any port.
+        if is_headless or all(change != "down" for _, change in _iter_port_changes(cluster, key, backend, departed)):
+            continue
+        pods = [pod.get_object() for pod in cluster.backends.iter_ready_pods(backend)]
+        if not any(_has_port(pods, port) for port in spec["ports"]):
+            yield f"Service {key} would have no endpoints on any port: give targetPort the name of a container's port"
 
 
 def _find_affected_services(cluster: ClusterCopy, fates: PodFates) -> dict[str, list[JsonObject]]:
@@ -121,8 +143,10 @@ def _find_affected_services(cluster: ClusterCopy, fates: PodFates) -> dict[str, 
     return services
 
 
-def _check_named_ports(cluster: ClusterCopy, key: str, backend: Backend, departed: Sequence[JsonObject]) -> None:
-    """Warn about each port that the change leaves without endpoints despite ready pods."""
+def _iter_port_changes(
+    cluster: ClusterCopy, key: str, backend: Backend, departed: Sequence[JsonObject]
+) -> Iterator[tuple[JsonObject, Literal["down", "interrupted"]]]:
+    """Yield each named port that the change leaves without endpoints despite ready pods, for good or for a while."""
     service = cluster.store.get(SERVICES, key)
     if service is None:
         return
@@ -141,12 +165,11 @@ def _check_named_ports(cluster: ClusterCopy, key: str, backend: Backend, departe
         )
         old_pods = [*departed, *(pod.get_object() for pod in kept)]
         was_missing = bool(old_pods) and not _has_port(old_pods, port)
-        name = f'{key}:{port["port"]} ("{port["targetPort"]}")'
         # Charts often list a port for a feature that is turned off, so ignore one that had no endpoints before either.
         if not is_served and (is_changed or not was_missing):
-            cluster.warnings.add(Kind.SERVICE_PORT_DOWN, name)
+            yield port, "down"
         elif is_served and was_missing and port["port"] in old_targets:
-            cluster.warnings.add(Kind.ENDPOINTS_INTERRUPTED, name, targets="Service ports")
+            yield port, "interrupted"
 
 
 def _has_port(pods: Iterable[JsonObject], port: JsonObject) -> bool:

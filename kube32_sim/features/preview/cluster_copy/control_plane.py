@@ -6,6 +6,7 @@ from typing import Protocol
 
 from kube32_controllers.common.scheduler import Scheduler
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission.webhook.configuration import WebhookStandIn
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.apiserver.registry.registry import Registry
@@ -66,6 +67,9 @@ class ControlPlane(Protocol):
 
     async def start_kubelet(self, node: str) -> None:
         """Start the kubelet of a node, unless it is running or the node does not exist."""
+
+    def find_failed_request(self, pod: JsonObject, container: str) -> str | None:
+        """Return the Service that a container's script has last failed to reach and the reason, if there is one."""
 
     async def report_before_next_pass(self, boards: Collection[str]) -> None:
         """Advance to the controllers' next pass. Just before it, the boards report what their running pods leave."""

@@ -122,7 +122,7 @@ class ClusterCopy:
     """A temporary cluster. Except in a trial that watches them, containers run no scripts, and only hooks finish.
 
     Attributes:
-        scope: The part that runs. Like `loaded` and `backends`, it is available after `load`.
+        manifests: Those that may be applied. Like `scope`, `loaded` and `backends`, they are available after `load`.
         binds_daemon_pods: See `ControlPlaneSpec`.
         scores_by_reports: A board's score changes when it reports the pods that it has started.
         reserved_names: The (namespace, name) pairs that generated pod names must avoid.
@@ -202,6 +202,7 @@ class ClusterCopy:
 
     async def load(self, manifests: Sequence[Manifest]) -> None:
         """Load the state, and whatever `manifests` need that could not be read. Nothing runs yet."""
+        self.manifests = manifests
         cache = self.scheduler.cache
         related = cache.model.related_kinds
         self.store.subscribe(cache.observe, related)
@@ -244,6 +245,7 @@ class ClusterCopy:
         *,
         watched_pods: Collection[str] = (),
         watched_job: Workload | None = None,
+        misses_services: bool = False,
         without_pods: Collection[str] = (),
         keep_warnings: bool = False,
         starts_controllers: bool = True,
@@ -262,7 +264,7 @@ class ClusterCopy:
         down_nodes = set(self.loaded.down_nodes)
         once_available = set(self.backends.once_available)
         outer = self.scope
-        self.scope = replace(outer, watched_pods=watched_pods, watched_job=watched_job)
+        self.scope = replace(outer, watched_pods=watched_pods, watched_job=watched_job, misses_services=misses_services)
         self._experiments.append(experiment)
         with self.scheduler.checkpoint():
             for key in without_pods:
@@ -336,6 +338,10 @@ class ClusterCopy:
     def list_controller_errors(self) -> dict[tuple[str, str], str]:
         """Return the errors that the controllers keep getting, by controller and key."""
         return {(name, key): message for name, by_key in self._errors.items() for key, message in by_key.items()}
+
+    def find_failed_request(self, pod: JsonObject, container: str) -> str | None:
+        """Return the Service that a watched container's script has last failed to reach, and the reason."""
+        return self._control_plane.find_failed_request(pod, container)
 
     def capture_state(self) -> ClusterState:
         """Return the current objects that affect scheduling."""

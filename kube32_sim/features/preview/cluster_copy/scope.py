@@ -68,6 +68,7 @@ class RunScope:
         failed_nodes: The nodes whose kubelets are silent, as if their machines had lost power.
         watched_pods: The keys of the pods that run their scripts. If there are any, no other pod changes.
         watched_job: A Job whose further pods are watched too. Without one, no controller runs while pods are watched.
+        misses_services: A script's request to a Service that does not exist fails. No other request is simulated.
     """
 
     store: Store
@@ -77,6 +78,7 @@ class RunScope:
     failed_nodes: Collection[str] = ()
     watched_pods: Collection[str] = ()
     watched_job: Workload | None = None
+    misses_services: bool = False
 
     def runs_controller(self, controller: str) -> bool:
         if (self.watched_pods and not self.watched_job) or controller in _OMITTED_CONTROLLERS:
@@ -148,7 +150,9 @@ class RunScope:
     def is_frozen(self, pod: JsonObject) -> bool:
         """Return whether kubelets must leave a pod as it is."""
         if self.watched_job:
-            return find_workload(self.store, pod) != self.watched_job
+            # A later pod of the Job may preempt another, which must then be able to stop.
+            is_stopping = is_terminating(pod) and pod["metadata"]["uid"] not in self.loaded.stuck_pods
+            return not is_stopping and find_workload(self.store, pod) != self.watched_job
         if self.watched_pods:
             return get_namespaced_name(pod) not in self.watched_pods or _keeps_failing(pod)
         if is_terminating(pod):

@@ -25,6 +25,7 @@ class ClusterState:
         listed: The (kind key, namespace) pairs of which every object is present. "" means all namespaces.
         is_complete: Every kind is listed.
         is_live: The lists come from an API server, so none of them is partial, as that of an export may be.
+        is_invented: The user gave only a count of nodes, which says nothing about the objects of a real cluster.
         server_profile: The system and scheduler of the simulator that the state was read from, if any.
         server_options: Its other settings as `ServeOptions` keywords.
     """
@@ -37,6 +38,7 @@ class ClusterState:
     listed: Collection[tuple[str, str]] = ()
     is_complete: bool = False
     is_live: bool = False
+    is_invented: bool = False
     server_profile: ProfileChoice | None = None
     server_options: JsonObject = field(default_factory=dict)
     scheduler_config: ConfigDocument | None = None

@@ -764,3 +764,7 @@ def test_failure_is_a_race_if_small_pods_can_crowd_on_the_nodes_that_the_last_la
     workloads = [build_workload("Deployment", name, *size) for name, size in sizes.items()]
     answer = ask_about(Scenario({"profile": "kestrel"}, zone_a, [*workloads, *zone_b], []), "--survive", "zone")
     assert answer.judge(holds=True) == "race"
+
+
+def test_kestrel_ranks_a_former_preemptor_as_its_copy_does():
+    assert check_random_question("explain-pending", "kestrel", 9619)[0] in ("yes", "no")

@@ -6,14 +6,12 @@ from tests.integration.features.preview.exports import (
     DRIVER,
     LAST_WEEK,
     bound_claim,
-    build_object,
     control_plane,
     failing,
     mounting,
     restarted,
     running,
     service,
-    shell,
     storage_object,
     updated,
     workload,
@@ -223,15 +221,6 @@ def test_replacement_from_a_newer_template_is_named(passing_preview, is_updated,
     if is_updated:
         pod = updated(pod, "spec", containers=[objects.container(image="older")])
     assert ("newer template" in passing_preview([*NODES, stateful_set, pod], [], *DRAIN)) == is_named
-
-
-@pytest.mark.parametrize(("parallelism", "is_named"), [(1, True), (2, False)])
-def test_indexes_of_a_job_that_were_not_run_are_named(passing_preview, parallelism, is_named):
-    template = objects.pod_template("task", restartPolicy="Never", containers=shell("true"))
-    job = build_object(
-        "batch/v1", "Job", "task", completionMode="Indexed", completions=2, parallelism=parallelism, template=template
-    )
-    assert ("indexes that start later" in passing_preview(NODES, [job])) == is_named
 
 
 @pytest.mark.parametrize(("replicas", "is_named"), [(3, False), (4, True)])

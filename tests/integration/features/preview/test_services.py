@@ -290,22 +290,43 @@ def test_unreadable_kind_is_not_named_if_it_is_not_installed(list_warnings):
 
 
 @pytest.mark.parametrize(
-    ("names", "targets", "expected"),
+    ("names", "targets", "expected", "exit_code"),
     [
-        ("ab", "aa", ["because"]),
-        ("aa", "ab", ["because"]),
-        ("ab", "ab", ["until"]),
-        ("aa", "aa", []),
-        ("ab", "cc", []),
-        ("aa", "ba", []),
+        ("ab", "aa", ["because"], 1),
+        ("aa", "ab", ["because"], 1),
+        ("ab", "ab", ["until"], 0),
+        ("aa", "aa", [], 0),
+        ("ab", "cc", [], 0),
+        ("aa", "ba", [], 0),
     ],
 )
-def test_service_port_is_named_if_a_change_leaves_its_target_port_unmatched(passing_preview, names, targets, expected):
+def test_service_port_is_named_if_a_change_leaves_its_target_port_unmatched(
+    preview_files, names, targets, expected, exit_code
+):
     containers = (objects.container(ports=[{"name": name, "containerPort": 80}]) for name in names)
     old, new = (running("api", "ab", containers=[container]) for container in containers)
     before, after = (updated(service("api"), "spec", ports=[{"port": 80, "targetPort": name}]) for name in targets)
-    err = passing_preview([*NODES, *old, before], [after, new[0]])
-    assert re.findall(r"Service ports would have no endpoints,? (\w+) .* default/api:80", err) == expected
+    result = preview_files([*NODES, *old, before], [after, new[0]])
+    assert re.findall(r"Service ports would have no endpoints,? (\w+) .* default/api:80", result.stderr) == expected
+    assert result.exit_code == exit_code
+
+
+def build_api(*targets, **spec):
+    """Build a Deployment whose only port is named `http`, and a Service with these target ports."""
+    containers = [objects.container(ports=[{"name": "http", "containerPort": 80}])]
+    ports = [{"name": f"p{index}", "port": 80 + index, "targetPort": name} for index, name in enumerate(targets)]
+    return [workload("api", containers=containers), updated(service("api"), "spec", ports=ports, **spec)]
+
+
+def test_new_service_without_any_usable_port_is_a_no(failing_preview):
+    assert "Service default/api would have no endpoints on any port" in failing_preview(NODES, build_api("htp", "tls"))
+
+
+@pytest.mark.parametrize(
+    "manifests", [build_api("htp", "http"), build_api("htp", 80), build_api("htp", clusterIP="None")]
+)
+def test_unused_port_of_a_service_that_can_be_reached_is_a_warning(passing_preview, manifests):
+    assert 'named targetPort: default/api:80 ("htp")' in passing_preview(NODES, manifests)
 
 
 @pytest.mark.parametrize(("app", "is_down", "exit_code"), [("typo", True, 1), ("new", False, 0)])

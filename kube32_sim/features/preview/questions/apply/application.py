@@ -13,7 +13,7 @@ from kube32_sim.apis.core.pod.state import is_active
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.accounting.audit import Audit
 from kube32_sim.features.preview.accounting.pod_fates import classify_pods
-from kube32_sim.features.preview.accounting.services import iter_service_failures
+from kube32_sim.features.preview.accounting.services import iter_port_failures, iter_service_failures
 from kube32_sim.features.preview.cluster_copy.change_log import find_owner_workload, find_workload, list_workload_pods
 from kube32_sim.features.preview.cluster_copy.loading import remove_deadline
 from kube32_sim.features.preview.cluster_copy.retries import postpone_retries
@@ -21,6 +21,7 @@ from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.cluster_copy.timing import Timing
 from kube32_sim.features.preview.cluster_copy.waiting_pods import list_stuck_pods
 from kube32_sim.features.preview.questions.apply.containers import check_containers
+from kube32_sim.features.preview.questions.apply.jobs import find_job_failure
 from kube32_sim.features.preview.questions.apply.manifests import (
     Applier,
     count_requested_pods,
@@ -136,13 +137,16 @@ class Application:
         placements = reporter.list_placements()
         updated = [item for item in self._existing if item.manifest in workloads.values()]
         outcomes = [_summarize_update(cluster, item, placements) for item in updated]
-        self._audit.report(classify_pods(cluster), _list_reported_pods(placements, outcomes))
+        fates = classify_pods(cluster)
+        self._audit.report(fates, _list_reported_pods(placements, outcomes))
         if cluster.profile.scheduler == KestrelAlgorithm.name:
             await check_kestrel(cluster, placements)
         check_applied_objects(cluster, applier.applied, placements, [item.manifest for item in updated])
         check_placements(cluster, placements)
         check_unready_pods(cluster, outcomes)
-        failures = [*self._hook_failures, *(() if self._options.is_partial else iter_service_failures(cluster))]
+        failures = list(self._hook_failures)
+        if not self._options.is_partial:
+            failures += (*iter_service_failures(cluster), *iter_port_failures(cluster, fates))
         if not cluster.experiment.is_settled:
             failures.append("the change would not finish")
         # A controller that keeps failing may not have created all its pods, so the placements could wrongly look
@@ -171,9 +175,17 @@ class Application:
         failures = list(prediction.failures)
         if not self._options.expects_room:
             failures += _iter_stuck_replicas(cluster, prediction.outcomes)
-        failures += await check_containers(cluster, _list_started_pods(cluster, prediction.placements))
+        started = _list_started_pods(cluster, prediction.placements)
+        failures += await check_containers(cluster, started, self._find_new_jobs(prediction.placements))
         await self._running_workloads.report()
         return replace(prediction, failures=failures, warnings=list(cluster.warnings))
+
+    def _find_new_jobs(self, placements: Sequence[Placement]) -> dict[Workload, int | None]:
+        """Return the applied Jobs whose first pods all run, each with its `activeDeadlineSeconds`."""
+        started = {item.pod.workload for item in placements} - self._cluster.scope.hooks
+        started -= {item.pod.workload for item in placements if not item.would_run}
+        jobs = (obj for manifest, obj in self._applier.applied if manifest.kind == "Job" and is_workload(manifest))
+        return {identify(job): job["spec"].get("activeDeadlineSeconds") for job in jobs if identify(job) in started}
 
 
 def _list_reported_pods(placements: Sequence[Placement], outcomes: Iterable[WorkloadOutcome]) -> set[str]:
@@ -311,6 +323,10 @@ async def _run_hooks(cluster: ClusterCopy, applier: Applier, hooks: Iterable[Man
             continue
         obj = applier.applied[-1][1]
         cluster.scope.hooks.add(identify(obj))
+        # The hook is about to complete without its script, which may take longer than its deadline allows.
+        deadline = obj["spec"].get("activeDeadlineSeconds") if hook.kind == "Job" else None
+        if deadline and (failure := await find_job_failure(cluster, identify(obj), deadline)):
+            return [f"Job/{hook.name}: {failure.text}", message]
         await cluster.settle()
         stored = cluster.store.get_by_uid(obj["metadata"]["uid"])
         if stored is None or not _has_run(stored.get_object()):

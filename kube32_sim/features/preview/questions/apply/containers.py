@@ -6,34 +6,38 @@ and then fails.
 
 import re
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import chain
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.group_resources import JOBS, NODES, PODS
-from kube32_sim.apimachinery.meta import get_namespaced_name, get_nested
+from kube32_sim.apimachinery.meta import get_annotations, get_namespaced_name, get_nested
 from kube32_sim.apimachinery.output.terminal import format_names
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration
-from kube32_sim.apis.core.pod.state import is_active, is_ready, list_container_statuses
-from kube32_sim.apis.sim.annotations import is_job_or_hook_pod
+from kube32_sim.apis.core.pod.state import is_ready, list_container_statuses
+from kube32_sim.apis.sim.annotations import FOREVER, RUN_SECONDS, is_job_or_hook_pod
 from kube32_sim.apis.sim.container_behaviors import matches_node, parse_container_behavior
 from kube32_sim.client import CONTAINER_BEHAVIORS
-from kube32_sim.features.preview.cluster_copy.change_log import find_workload, list_workload_pods
+from kube32_sim.features.preview.cluster_copy.change_log import find_workload
 from kube32_sim.features.preview.cluster_copy.gaps import MAX_RESTARTS
-from kube32_sim.features.preview.cluster_copy.pod_roles import describe_startup_problem, fingerprint_pod, is_driver_pod
-from kube32_sim.features.preview.cluster_copy.running import MAX_JOB_BACKOFF, STARTUP_PERIOD, ClusterCopy
+from kube32_sim.features.preview.cluster_copy.pod_roles import (
+    describe_startup_problem,
+    fingerprint_pod,
+    list_containers,
+)
+from kube32_sim.features.preview.cluster_copy.restarts import list_pods_in_the_way
+from kube32_sim.features.preview.cluster_copy.running import STARTUP_PERIOD, ClusterCopy
+from kube32_sim.features.preview.questions.apply.jobs import find_job_failure
+from kube32_sim.features.preview.questions.apply.missing_services import find_doubt_about_services
 from kube32_sim.features.preview.results import Workload
 from kube32_sim.features.preview.source.references import iter_references
 from kube32_sim.features.preview.warnings import Kind
-from kube32_sim.kubelet.board.firewall import read_claims
 from kube32_sim.kubelet.state.rejection import CAPABILITY_FAILURE
 from kube32_sim.storage.objects import StoredObject
 
 # A preview runs the scripts of at most this many pods of each workload, and warns about the ones that it skips.
 MAX_WATCHED_PODS = 32
-# A Job without any success after this many attempts per pod counts as failing, even if it may try more often.
-_MAX_JOB_ATTEMPTS = 16
 _HANDLERS = ("startupProbe", "readinessProbe", "livenessProbe", "lifecycle.postStart")
 # Matches a word of a command that names a shell or a script file.
 _SHELL_WORD = re.compile(r"(^|/)(ba|da|a)?sh$|\.sh$")
@@ -42,11 +46,15 @@ _NODE_FIELDS = (b'"spec.nodeName"', b'"status.hostIP', b'"hostPath"')
 
 
 class ContainerProblem(NamedTuple):
-    """What goes wrong in a pod of a workload. `is_fatal` means that the workload would not become available."""
+    """What goes wrong in a pod of a workload. `is_fatal` means that the workload would not become available.
+
+    `request` describes the last request of its scripts, if that has failed.
+    """
 
     workload: Workload
     text: str
     is_fatal: bool
+    request: str | None = None
 
 
 async def find_container_problems(cluster: ClusterCopy, pods: Iterable[JsonObject]) -> list[ContainerProblem]:
@@ -60,7 +68,6 @@ async def find_container_problems(cluster: ClusterCopy, pods: Iterable[JsonObjec
     for pod in pods:
         if (stored := store.get(PODS, get_namespaced_name(pod))) is not None:
             by_workload[find_workload(store, pod)].append(stored)
-    problems: list[ContainerProblem] = []
     watched: dict[Workload, list[str]] = {}
     originals: dict[bytes, Workload] = {}
     copies: dict[Workload, list[Workload]] = defaultdict(list)
@@ -81,74 +88,73 @@ async def find_container_problems(cluster: ClusterCopy, pods: Iterable[JsonObjec
     if not watched:
         return []
 
-    keys_to_watch = dict.fromkeys(chain.from_iterable(watched.values()))
-    async with cluster.trial(watched_pods=keys_to_watch, without_pods=_list_pods_in_the_way(cluster, keys_to_watch)):
+    found = await _watch(cluster, watched, misses_services=True)
+    reasons = {item.workload: find_doubt_about_services(cluster, item.workload, item.request) for item in found}
+    doubts = {workload: reason for workload, reason in reasons.items() if reason}
+    if doubts and any(runs_script(cluster, by_workload[item][0].get_object()["spec"]) for item in doubts):
+        # A problem that goes away once requests are assumed to succeed is only a warning.
+        remaining = await _watch(cluster, {item: watched[item] for item in doubts}, misses_services=False)
+        unexcused = {item.workload for item in remaining}
+        for workload, text, *_ in found:
+            if workload in doubts and workload not in unexcused:
+                cluster.warnings.add(Kind.SERVICE_ASSUMED, workload.display_name, problem=text, doubt=doubts[workload])
+        found = [item for item in found if item.workload not in doubts] + remaining
+    return [item._replace(workload=equal) for item in found for equal in (item.workload, *copies[item.workload])]
+
+
+async def _watch(
+    cluster: ClusterCopy, watched: Mapping[Workload, Sequence[str]], *, misses_services: bool
+) -> list[ContainerProblem]:
+    keys = dict.fromkeys(chain.from_iterable(watched.values()))
+    in_the_way = list_pods_in_the_way(cluster, keys)
+    async with cluster.trial(watched_pods=keys, without_pods=in_the_way, misses_services=misses_services):
         await cluster.clock.advance(STARTUP_PERIOD)
-        for workload, keys in watched.items():
-            found = _collect_problems(cluster, workload, keys)
-            problems += (item._replace(workload=equal) for equal in (workload, *copies[workload]) for item in found)
-    return problems
+        return [item for workload, own in watched.items() for item in _collect_problems(cluster, workload, own)]
 
 
-def _list_pods_in_the_way(cluster: ClusterCopy, watched: Collection[str]) -> list[str]:
-    """Return the keys of the other pods that could get a pin that a watched pod claims by name when it starts again.
+async def check_containers(
+    cluster: ClusterCopy, pods: Iterable[JsonObject], new_jobs: Mapping[Workload, int | None] = {}
+) -> list[str]:
+    """Return the fatal problems that `find_container_problems` finds, and warn about the others.
 
-    A board does not report which pins it gave to a pod that claims them by count, so its new kubelet chooses afresh.
+    Then run each Job that has had a problem to its end, and the `new_jobs`, which come with their deadlines.
     """
-    store = cluster.store
-    specs = (pod.get_object()["spec"] for key in watched if (pod := store.get(PODS, key)))
-    boards = sorted({spec["nodeName"] for spec in specs if read_claims(spec).named})
-    others = (
-        pod for board in boards for pod in store.list_by_field(PODS, "spec.nodeName", board) if pod.key not in watched
-    )
-    return [
-        pod.key
-        for pod in others
-        if read_claims(pod.get_object()["spec"]).counts and not is_driver_pod(pod.get_object())
-    ]
-
-
-async def check_containers(cluster: ClusterCopy, pods: Iterable[JsonObject]) -> list[str]:
-    """Return the fatal problems that `find_container_problems` finds, and warn about the others."""
     problems = await find_container_problems(cluster, pods)
-    jobs = {item.workload for item in problems if item.workload.kind == "Job"} - cluster.scope.hooks
-    failing_jobs = [job for job in sorted(jobs) if await _would_job_fail(cluster, job)]
+    troubled = {item.workload for item in problems if item.workload.kind == "Job"} - cluster.scope.hooks
+    hopeless = {item.workload for item in problems if item.is_fatal}
+    jobs = troubled.union(job for job, deadline in new_jobs.items() if deadline or _has_more_to_show(cluster, job))
+    # A failed request that has remained among the problems is known to fail in the cluster too.
+    lacking = {item.workload for item in problems if item.request}
+    endings = {
+        job: await find_job_failure(cluster, job, new_jobs.get(job), misses_services=job in lacking)
+        for job in sorted(jobs - hopeless)
+    }
     failures = []
-    for workload, text, is_fatal in problems:
+    for workload, text, is_fatal, _ in problems:
         if is_fatal:
             failures.append(f"{workload.display_name}: {text}")
-        elif workload in failing_jobs:
+        elif (ending := endings.get(workload)) and ending.is_out_of_retries:
             failures.append(f"{workload.display_name}: {text}, and no retry would save the Job")
         else:
             cluster.warnings.add(Kind.POD_FAILED, workload.display_name, problem=text)
+    for job, ending in endings.items():
+        if ending and not (job in troubled and ending.is_out_of_retries):
+            failures.append(f"{job.display_name}: {ending.text}")
     return failures
 
 
-async def _would_job_fail(cluster: ClusterCopy, workload: Workload) -> bool:
-    """Run a Job with its scripts and its retries, and return whether it fails or never gets a successful attempt."""
-    store = cluster.store
-    job = store.get(JOBS, f"{workload.namespace}/{workload.name}")
+def _has_more_to_show(cluster: ClusterCopy, workload: Workload) -> bool:
+    """Return whether a Job could still fail, although its first pods have shown no problem."""
+    job = cluster.store.get(JOBS, f"{workload.namespace}/{workload.name}")
     if job is None:
         return False
-
-    def find_verdict() -> bool | None:
-        """Return whether the Job fails, or None if that is still open."""
-        current = store.get_by_uid(job.uid) or job
-        status = current.get_object().get("status") or {}
-        if any(item["type"] in ("FailureTarget", "Failed") for item in status.get("conditions") or ()):
-            return True
-        pods = [pod.get_object()["status"] for pod in list_workload_pods(store, current)]
-        restarts = sum(item.get("restartCount", 0) for pod in pods for item in list_container_statuses(pod))
-        failures = restarts + cluster.experiment.failed_pods[job.uid]
-        if failures >= _MAX_JOB_ATTEMPTS * len(watched) or not cluster.experiment.is_settled:
-            return not status.get("succeeded")
-        # The indexes of a Job can have different results, so the success of one proves nothing.
-        return False if status.get("succeeded") and "completedIndexes" not in status else None
-
-    watched = [pod.key for pod in list_workload_pods(store, job) if is_active(pod.get_object())]
-    async with cluster.trial(watched_pods=watched, watched_job=workload):
-        await cluster.settle(MAX_JOB_BACKOFF, until=lambda: find_verdict() is not None)
-        return bool(find_verdict())
+    spec = job.get_object()["spec"]
+    template = spec["template"]
+    duration = get_annotations(template).get(RUN_SECONDS)
+    if "activeDeadlineSeconds" in template["spec"]:
+        return True
+    has_later_pods = (spec.get("completions") or 1) > spec.get("parallelism", 1)
+    return duration != FOREVER and (has_later_pods or bool(duration) or runs_script(cluster, template["spec"]))
 
 
 async def check_replacements(cluster: ClusterCopy, pods: Iterable[JsonObject]) -> None:
@@ -243,8 +249,12 @@ def _collect_problems(cluster: ClusterCopy, workload: Workload, keys: Sequence[s
         # No controller runs in this trial, so nothing can have deleted the pod.
         assert stored is not None
         warning = cluster.experiment.log.pod_warnings.get(stored.uid, "")
-        for problem in _iter_problems(workload, stored.get_object(), warning, is_hook=workload in cluster.scope.hooks):
-            names[problem].append(stored.name)
+        pod = stored.get_object()
+        requests = (cluster.find_failed_request(pod, item["name"]) for item in list_containers(pod["spec"]))
+        needed = next(filter(None, requests), None)
+        for problem in _iter_problems(workload, pod, warning, is_hook=workload in cluster.scope.hooks):
+            text = f"{problem.text}; it needs {needed}" if needed else problem.text
+            names[problem._replace(text=text, request=needed)].append(stored.name)
     return [
         problem if len(pods) == len(keys) else problem._replace(text=f"{problem.text} (in {format_names(pods)})")
         for problem, pods in names.items()
@@ -253,8 +263,8 @@ def _collect_problems(cluster: ClusterCopy, workload: Workload, keys: Sequence[s
 
 def _iter_problems(workload: Workload, pod: JsonObject, warning: str, *, is_hook: bool) -> Iterator[ContainerProblem]:
     status = pod["status"]
-    # Do not report an exceeded `activeDeadlineSeconds`. The real program may finish in time, whereas the simulated
-    # container keeps running.
+    # Do not report an exceeded `activeDeadlineSeconds`. The real program of a bare pod may finish in time, whereas the
+    # simulated container keeps running. For a Job, `find_job_failure` decides.
     if status.get("phase") == "Succeeded" or status.get("reason") == "DeadlineExceeded":
         return
     # A board reports its refusal as an exit of the container, which has never run.

@@ -12,7 +12,6 @@ from kube32_sim.features.boards.hints import collect_hints
 from kube32_sim.features.preview.cluster_copy.change_log import find_workload
 from kube32_sim.features.preview.cluster_copy.pod_roles import describe_startup_problem
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
-from kube32_sim.features.preview.questions.apply.containers import runs_script
 from kube32_sim.features.preview.questions.apply.manifests import (
     is_workload,
 )
@@ -75,20 +74,11 @@ def check_applied_objects(
             manifest in updated and cluster.traits.has_upstream_workloads and (reason := find_rollout_hold(obj["spec"]))
         ):
             cluster.warnings.add(Kind.ROLLOUT_HELD, name, setting=reason)
-        if manifest.kind == "Job" and _has_later_indexes(cluster, obj, pod_counts[manifest.display_name]):
-            cluster.warnings.add(Kind.NOT_CHECKED, name, reason="the scripts of indexes that start later are not run")
         cluster.warnings.add(Kind.ROUTE_WITHOUT_PODS, _iter_missing_webhook_services(cluster, obj))
         if manifest in updated and manifest.kind != "Pod" and (owner := get_controller_of(obj)):
             cluster.warnings.add(
                 Kind.OPERATOR_NOT_RUN, name, caveat=f"{owner.get('kind')}/{owner.get('name')} may undo the change"
             )
-
-
-def _has_later_indexes(cluster: ClusterCopy, job: JsonObject, started: int) -> bool:
-    """Return whether an indexed Job has scripts, and pods that the copy never creates because no Job pod finishes."""
-    spec = job.get("spec") or {}
-    has_more = spec.get("completionMode") == "Indexed" and 0 < started < spec.get("completions", 0)
-    return has_more and runs_script(cluster, get_nested(spec, "template.spec") or {"containers": []})
 
 
 def _iter_missing_webhook_services(cluster: ClusterCopy, obj: JsonObject) -> Iterator[str]:

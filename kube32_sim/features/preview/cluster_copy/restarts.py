@@ -1,0 +1,26 @@
+"""Find what would differ if running pods started again under a new kubelet."""
+
+from collections.abc import Collection
+
+from kube32_sim.apimachinery.group_resources import PODS
+from kube32_sim.features.preview.cluster_copy.pod_roles import is_driver_pod
+from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
+from kube32_sim.kubelet.board.firewall import read_claims
+
+
+def list_pods_in_the_way(cluster: ClusterCopy, watched: Collection[str]) -> list[str]:
+    """Return the keys of the other pods that could get a pin that a watched pod claims by name when it starts again.
+
+    A board does not report which pins it gave to a pod that claims them by count, so its new kubelet chooses afresh.
+    """
+    store = cluster.store
+    specs = (pod.get_object()["spec"] for key in watched if (pod := store.get(PODS, key)))
+    boards = sorted({spec["nodeName"] for spec in specs if read_claims(spec).named})
+    others = (
+        pod for board in boards for pod in store.list_by_field(PODS, "spec.nodeName", board) if pod.key not in watched
+    )
+    return [
+        pod.key
+        for pod in others
+        if read_claims(pod.get_object()["spec"]).counts and not is_driver_pod(pod.get_object())
+    ]
