@@ -62,6 +62,12 @@ class NodeTemplate:
         return get_labels(self.node).get(ZONE_LABEL) or None
 
     @property
+    def taints(self) -> list[JsonObject]:
+        return [
+            {name: value for name, value in item.items() if name != "timeAdded"} for item in self.node["spec"]["taints"]
+        ]
+
+    @property
     def type_name(self) -> str | None:
         """The type of board or machine to order, if the node tells it."""
         return get_node_type_name(self.node) or get_labels(self.node).get("node.kubernetes.io/instance-type")

@@ -20,10 +20,19 @@ def render_answer(answer: Answer, profile: str, output: str) -> str:
         return "" if has_only_rejections else placements.render(finding, profile, output)
     text, document = _render_finding(finding, profile, wide=output == "wide")
     if output not in ("json", "yaml"):
-        return text + "\n"
+        return f"{_format_verdict(answer)}{text}\n"
     if warnings := [*answer.problems, *format_warnings(answer.warnings)]:
         document["status"]["warnings"] = warnings
     return placements.render_document(document, output)
+
+
+def _format_verdict(answer: Answer) -> str:
+    """Return a first line for a no whose finding does not begin by saying so."""
+    if answer.verdict != "no":
+        return "No, because of the problems at the end. Apart from those:\n" if answer.problems else ""
+    if not isinstance(answer.finding, PodCount):
+        return ""
+    return "No more pods fit.\n" if answer.finding.estimate.rounds == 0 else "No more pods would survive a failure.\n"
 
 
 def _render_finding(

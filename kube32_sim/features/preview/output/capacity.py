@@ -39,13 +39,15 @@ def render_drain(profile: str, drain: DrainResult) -> tuple[str, JsonObject]:
         ],
         "stranded": list(drain.stranded),
     }
-    subject = f"The drain of {format_noun_and_names('node', drain.nodes)}"
-    outcome = "finishes" if drain.completes else "does not finish"
-    lines = [f"{subject} {outcome}: {pluralize(len(drain.evicted), 'pod')} would be evicted."]
-    if drain.stranded:
-        lines.append(
-            f"{pluralize(len(drain.stranded), 'pod')} would not run elsewhere: {format_names(drain.stranded)}."
-        )
+    subject = f"drain of {format_noun_and_names('node', drain.nodes)}"
+    evicted = f"{pluralize(len(drain.evicted), 'pod')} would be evicted"
+    stranded = f"{pluralize(len(drain.stranded), 'pod')} would not run elsewhere: {format_names(drain.stranded)}."
+    if not drain.completes:
+        lines = [f"No. The {subject} does not finish: {evicted}.", *([stranded] if drain.stranded else [])]
+    elif drain.stranded:
+        lines = [f"No. {stranded}", f"The {subject} would finish nevertheless: {evicted}."]
+    else:
+        lines = [f"The {subject} finishes: {evicted}."]
     lines = list(map(escape_unprintable, lines))
     if drain.blocked:
         rows = [(item.pod, item.node, item.message) for item in drain.blocked]
@@ -62,7 +64,7 @@ def _format_capacity_sections(
 ) -> Iterator[list[str]]:
     yield [
         *format_table([*_build_template_rows(capacity, analysis)]),
-        *map(escape_unprintable, _format_limiting_factor(capacity)),
+        *map(escape_unprintable, _format_limiting_factor(capacity, has_failures=analysis is not None)),
     ]
     yield format_table([*_build_usage_rows(capacity)])
     if wide:
@@ -91,7 +93,7 @@ def _build_template_rows(capacity: CapacityEstimate, analysis: FailureAnalysis |
         yield row
 
 
-def _format_limiting_factor(capacity: CapacityEstimate) -> Iterator[str]:
+def _format_limiting_factor(capacity: CapacityEstimate, *, has_failures: bool) -> Iterator[str]:
     if capacity.stop_reason is None:
         consumes_nothing = all(usage.free_before == usage.free_after for usage in capacity.usage)
         reason = (
@@ -104,6 +106,8 @@ def _format_limiting_factor(capacity: CapacityEstimate) -> Iterator[str]:
     factor, nodes = capacity.stop_reason.limiting_factor
     mix = len(capacity.templates) > 1
     suffix = f" for {capacity.stop_reason.template}" if mix else ""
+    if has_failures:  # What limits the pods that survive a failure can be something else.
+        suffix += " without a failure"
     if capacity.stop_reason.rejection:
         yield f"Limiting factor{suffix}: {factor}."
     elif capacity.stop_reason.shortages:
@@ -159,9 +163,10 @@ def _build_node_rows(capacity: CapacityEstimate) -> Iterator[Row]:
 def _format_failure_sections(
     analysis: FailureAnalysis, capacity: CapacityEstimate | None, *, wide: bool
 ) -> Iterator[list[str]]:
-    yield list(map(escape_unprintable, _format_failure_summary(analysis, capacity)))
+    first, *others = map(escape_unprintable, _format_failure_summary(analysis, capacity))
+    yield [first if analysis.is_survivable or capacity else f"No. {first}", *others]
     if wide:
-        rows: list[Row] = [(analysis.domain_type.upper(), "DISPLACED", "STRANDED", "PODS WITHOUT A NODE")]
+        rows: list[Row] = [(analysis.domain_type.upper(), "DISPLACED", "STRANDED", "PODS THAT WOULD NOT RUN")]
         for failure in analysis.failures:
             stranded = format_names(failure.stranded) or NONE
             rows.append((failure.domain, str(failure.moved), str(len(failure.stranded)), stranded))
@@ -170,7 +175,7 @@ def _format_failure_sections(
 
 def _format_failure_summary(analysis: FailureAnalysis, capacity: CapacityEstimate | None) -> Iterator[str]:
     if analysis.unplaced:
-        yield f"Pods that do not fit even without a failure: {format_names(analysis.unplaced)}."
+        yield f"These pods would not run even without a failure: {format_names(analysis.unplaced)}."
     added = ""
     if analysis.unbounded:
         added = " with any number of additional pods"
@@ -184,7 +189,7 @@ def _format_failure_summary(analysis: FailureAnalysis, capacity: CapacityEstimat
         failed = sum(bool(failure.stranded) for failure in others)
         kind = f"other {analysis.domain_type}" if analysis.loses_control_plane else analysis.domain_type
         caveat = ", even without new pods" if capacity is not None else ""
-        yield f"{failed} of {len(others)} {kind} failures would leave pods pending{caveat}."
+        yield f"{failed} of {len(others)} {kind} failures would strand pods{caveat}."
     if analysis.worst is not None and not analysis.worst.control_plane:
         needs_more_pods = analysis.is_survivable and bool(analysis.worst.stranded)
         prefix = "With more pods, the worst case is" if needs_more_pods else "The worst case is"
@@ -209,11 +214,13 @@ def format_control_plane_loss(analysis: FailureAnalysis) -> Iterator[str]:
 def describe_failure(failure: DomainFailure, analysis: FailureAnalysis) -> str:
     pods = pluralize(failure.moved, "pod")
     if own := [key for key in failure.stranded if key not in failure.preempted]:
-        outcome = f"{len(own)} of its {pods} would have no node ({format_names(own)})"
+        outcome = f"{len(own)} of its {pods} would not run elsewhere ({format_names(own)})"
+        if failure.stops_evictions:
+            outcome += ", because Kubernetes would stop evicting pods from the failed nodes"
     else:
         outcome = f"{pods} would move"
     if victims := failure.preempted:
-        outcome += f", and {pluralize(len(victims), 'preempted pod')} would have no node ({format_names(victims)})"
+        outcome += f", and {pluralize(len(victims), 'preempted pod')} would not run again ({format_names(victims)})"
     return f"{analysis.domain_type} {failure.domain}: {outcome}"
 
 
@@ -288,5 +295,6 @@ def _serialize_failure(failure: DomainFailure) -> JsonObject:
         "nodes": list(failure.nodes),
         "moved": failure.moved,
         "stranded": list(failure.stranded),
+        **({"evictionsStop": True} if failure.stops_evictions else {}),
         **({"controlPlane": list(failure.control_plane)} if failure.control_plane else {}),
     }

@@ -1,5 +1,6 @@
 """Find out what becomes of the pods that `--drain` or `--survive` takes from their nodes."""
 
+from collections import Counter, defaultdict
 from collections.abc import Collection, Sequence
 
 from kube32_controllers.upstream.statefulset.identity import REVISION_LABEL
@@ -15,7 +16,7 @@ from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.questions.apply.containers import check_replacements
 from kube32_sim.features.preview.questions.apply.placements import PlacementReporter, report_reasons
 from kube32_sim.features.preview.questions.plans.races import REPLACEMENT_RACE
-from kube32_sim.features.preview.questions.pod_order import list_order_dependent_workloads
+from kube32_sim.features.preview.questions.pod_order import find_replacement_race
 from kube32_sim.features.preview.results import Workload
 from kube32_sim.features.preview.warnings import Kind
 
@@ -53,13 +54,15 @@ class DisplacementCheck:
                 reported.add(get_namespaced_name(pod))
         self._audit.report(fates, reported)
         _note_caveats(cluster, displaced, nodes)
-        racing = list_order_dependent_workloads(cluster, displaced=uids, is_staggered=len(nodes) > 1)
-        cluster.warnings.add(Kind.RACE, (workload.display_name for workload in racing), race=REPLACEMENT_RACE)
+        race = find_replacement_race(cluster, uids, is_staggered=len(nodes) > 1)
+        cluster.warnings.add(Kind.RACE, (workload.display_name for workload in race.workloads), race=REPLACEMENT_RACE)
         await self._watch_replacements(fates)
         if stranded:
-            report_reasons(cluster, PlacementReporter(cluster, {}).list_placements())
-        else:  # The copy has run one order only, in which these pods were lucky.
-            stranded = [entry.pod for entry in entries if find_workload(cluster.store, entry.pod) in racing]
+            _report_reasons(cluster, stranded, nodes)
+        # The copy has run one order only, in which the pods may have been lucky.
+        if any(find_workload(cluster.store, entry.pod) in race.workloads for entry in entries):
+            pods = [entry.pod for entry in sorted(entries, key=lambda entry: entry.fate is not Fate.LOST)]
+            stranded = max(stranded, *(_select_pods(cluster, pods, outcome) for outcome in race.outcomes), key=len)
         return list(map(get_namespaced_name, stranded))
 
     async def _watch_replacements(self, fates: PodFates) -> None:
@@ -68,6 +71,22 @@ class DisplacementCheck:
         pods = [pod for pod in fates.list_pods(Fate.PLACED) if find_workload(store, pod) not in self._watched]
         self._watched.update(find_workload(store, pod) for pod in pods)
         await check_replacements(self._cluster, pods)
+
+
+def _select_pods(cluster: ClusterCopy, pods: Sequence[JsonObject], counts: Counter[Workload]) -> list[JsonObject]:
+    """Return the first pods of each workload, as many as it has in `counts`."""
+    by_workload = defaultdict(list)
+    for pod in pods:
+        by_workload[find_workload(cluster.store, pod)].append(pod)
+    return [pod for workload, own in by_workload.items() for pod in own[: counts[workload]]]
+
+
+def _report_reasons(cluster: ClusterCopy, stranded: Sequence[JsonObject], nodes: Collection[str]) -> None:
+    """Record why the replacements of pods do not run, or the pods themselves if they were bound again."""
+    reporter = PlacementReporter(cluster, {})
+    remaining = filter(None, (cluster.store.get_by_uid(pod["metadata"]["uid"]) for pod in stranded))
+    moved = (pod for pod in remaining if not pod.deleting and pod.get_field_value("spec.nodeName") not in nodes)
+    report_reasons(cluster, (*map(reporter.describe_existing, moved), *reporter.list_placements()))
 
 
 def _note_caveats(cluster: ClusterCopy, displaced: Sequence[JsonObject], nodes: Collection[str]) -> None:

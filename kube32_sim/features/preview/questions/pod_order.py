@@ -37,20 +37,31 @@ class _Pod(NamedTuple):
     spec: PodSpec
 
 
-def list_order_dependent_workloads(
-    cluster: ClusterCopy,
-    *,
-    in_turn: Sequence[Workload] = (),
-    displaced: Collection[str] = (),
-    is_staggered: bool = False,
-) -> list[Workload]:
-    """Return the workloads that run more or fewer pods if the experiment's pods are scheduled in another order.
+def list_order_dependent_workloads(cluster: ClusterCopy, *, in_turn: Sequence[Workload]) -> list[Workload]:
+    """Return the workloads that run more or fewer pods if the new pods are scheduled in the order `in_turn`."""
+    return _list_differing_workloads(_try_orders(cluster, in_turn))
 
-    With `in_turn`, the only other order is that of these workloads. `displaced` has the UIDs of the pods that have lost
-    their nodes, because kube32 does not replace the pods of a failed node, but binds them again if it can. With
-    `is_staggered`, they can arrive seconds apart, as they do from several nodes, so that boards report in between.
+
+class ReplacementRace(NamedTuple):
+    """The workloads whose number of running pods depends on the order, and the pods without room in each order."""
+
+    workloads: list[Workload]
+    outcomes: list[Counter[Workload]]
+
+
+def find_replacement_race(cluster: ClusterCopy, displaced: Collection[str], *, is_staggered: bool) -> ReplacementRace:
+    """Schedule the experiment's pods in other orders. If none makes a difference, the race has no outcomes.
+
+    `displaced` has the UIDs of the pods that have lost their nodes, because kube32 does not replace the pods of a
+    failed node, but binds them again if it can. With `is_staggered`, they can arrive seconds apart, as they do from
+    several nodes, so that boards report in between.
     """
-    results = _try_orders(cluster, in_turn, displaced, is_staggered and cluster.scores_by_reports)
+    results = _try_orders(cluster, (), displaced, is_staggered and cluster.scores_by_reports)
+    workloads = _list_differing_workloads(results)
+    return ReplacementRace(workloads, results if workloads else [])
+
+
+def _list_differing_workloads(results: Sequence[Counter[Workload]]) -> list[Workload]:
     return sorted({workload for result in results for workload in (result - results[0]) + (results[0] - result)})
 
 

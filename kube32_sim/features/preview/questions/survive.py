@@ -31,8 +31,9 @@ class DomainFailure:
 
     Attributes:
         moved: The number of the domain's pods that need a new node.
-        stranded: The pods that are left without a node, as `namespace/name`.
+        stranded: The pods that do not run again, as `namespace/name`.
         preempted: The stranded pods that ran outside of the domain until they were preempted.
+        stops_evictions: Kubernetes leaves pods on the failed nodes, whatever room the others have.
         control_plane: The domain's control-plane nodes, if the control plane stops without them.
     """
 
@@ -41,6 +42,7 @@ class DomainFailure:
     moved: int
     stranded: tuple[str, ...]
     preempted: tuple[str, ...] = ()
+    stops_evictions: bool = False
     control_plane: tuple[str, ...] = ()
 
 
@@ -145,11 +147,13 @@ async def iter_failures(
             failure = DomainFailure(domain, nodes, len(pods), stranded=())
         else:
             warnings = list(cluster.warnings)
-            stranded = await _fail_nodes(cluster, check, nodes, pods)
+            stranded, stops_evictions = await _fail_nodes(cluster, check, nodes, pods)
             lost = (group[0] for group in static_pods if all(pod["spec"]["nodeName"] in nodes for pod in group))
             cluster.warnings.add(Kind.STATIC_POD_LOST, map(get_namespaced_name, lost))
             preempted = tuple(sorted(set(stranded).difference(keys)))
-            failure = DomainFailure(domain, nodes, len(pods), stranded=tuple(stranded), preempted=preempted)
+            failure = DomainFailure(
+                domain, nodes, len(pods), stranded=tuple(stranded), preempted=preempted, stops_evictions=stops_evictions
+            )
             if domain in fingerprints and not stranded and list(cluster.warnings) == warnings:
                 harmless.add(fingerprints[domain])
         _note_broken_budgets(cluster, pods, domain)
@@ -158,10 +162,10 @@ async def iter_failures(
 
 async def _fail_nodes(
     cluster: ClusterCopy, check: DisplacementCheck, nodes: Sequence[str], pods: Sequence[JsonObject]
-) -> list[str]:
-    """Fail the `nodes` of these `pods` in a trial, and return the keys of the pods that do not run again."""
+) -> tuple[list[str], bool]:
+    """Fail the `nodes` of these `pods` in a trial. Return the keys of the stranded pods, and whether evictions stop."""
     if not pods and not cluster.backends.list_confined_to(nodes):
-        return []
+        return [], False
     async with cluster.trial(keep_warnings=True, starts_controllers=False):
         _note_attached_volumes(cluster, pods)
         unevicted = (await carry_out(cluster, [FailNodes(nodes)])).unevicted
@@ -169,7 +173,7 @@ async def _fail_nodes(
     if not cluster.traits.unbinds_lost_pods:
         bare = (get_namespaced_name(pod) for pod in pods if get_controller_of(pod) is None)
         cluster.warnings.add(Kind.POD_NOT_RECREATED, (key for key in bare if key in stranded))
-    return stranded
+    return stranded, bool(unevicted)
 
 
 def _group_static_pods(state: ClusterState) -> list[list[JsonObject]]:

@@ -23,6 +23,7 @@ from kube32_sim.features.preview.cluster_copy.pod_roles import honors_deletion_c
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.questions.equal_nodes import fingerprint_nodes
 from kube32_sim.features.preview.questions.explain.node_changes import (
+    propose_cordon,
     propose_node_additions,
     propose_node_fixes,
     propose_paired_fixes,
@@ -128,7 +129,7 @@ async def explain_placement(
         # A pod of the manifests need not move, because it is created only after the change.
         board = placement.node if not manifests and needs_moving(current) else None
         search = _ChangeSearch(cluster, state, scheduler, pod, trials, board=board)
-        suggestions = sorted(await search.find_single_changes(), key=lambda item: item.sort_key)
+        suggestions = sorted(await search.find_single_changes(placement.node), key=lambda item: item.sort_key)
         pair = None if suggestions else await search.find_pair()
     if trials.lost_race and not any(change.new_node for item in suggestions for change in item.changes):
         cluster.warnings.add(Kind.RACE, f"{candidate.key} on a new node", race=trials.lost_race)
@@ -188,8 +189,11 @@ class _ChangeSearch:
         self._trials = trials
         self._board = board
 
-    async def find_single_changes(self) -> list[Suggestion]:
-        """Return every change to the pod that works, and a few of each kind of change to the cluster."""
+    async def find_single_changes(self, node: str) -> list[Suggestion]:
+        """Return every change to the pod that works, and a few of each kind of change to the cluster.
+
+        `node` is the one that the pod has got, or "".
+        """
         scheduler = self._scheduler
         pod = self._pod
         if self._board and (moved := await self._confirm(propose_move(pod))):
@@ -199,6 +203,7 @@ class _ChangeSearch:
         for limit, changes in (
             (MAX_SUGGESTIONS, (change for change in fixes if change.kind == "uncordon")),
             (MAX_SUGGESTIONS, (change for change in fixes if change.kind == "ready")),
+            (1, propose_cordon(self._state, scheduler, pod, node)),
             (MAX_SUGGESTIONS, propose_pod_deletions(scheduler, pod, self._trials.can_delete)),
             (1, propose_node_additions(self._cluster, scheduler, pod)),
         ):

@@ -4,7 +4,7 @@ from collections.abc import Callable, Container, Iterator
 from dataclasses import replace
 from itertools import islice
 
-from kube32_sim.apimachinery.meta import get_controller_of, get_labels
+from kube32_sim.apimachinery.meta import get_controller_of, get_labels, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import get_node_type_name, reports_free_resources
 from kube32_sim.apis.core.taints import NOT_READY, UNREACHABLE
@@ -74,6 +74,18 @@ def _propose_fixes_for_node(obj: JsonObject) -> Iterator[tuple[ProposedChange, J
         field = "status.conditions[Ready]"
         text = f"make node {name} Ready"
         yield ProposedChange("ready", f"node/{name}", field, before, "True", text, fixed_node=fixed), fixed
+
+
+def propose_cordon(
+    state: ClusterState, scheduler: DryRunScheduler, pod: JsonObject, node: str
+) -> Iterator[ProposedChange]:
+    """Yield a cordon of the node that the scheduler has chosen, if it refuses a pod that another would take."""
+    if not node or not scheduler.find_kubelet_rejection(pod, node) or not any(scheduler.iter_feasible_nodes(pod)):
+        return
+    obj = next(item for item in state.nodes if get_name(item) == node)
+    fixed = {**obj, "spec": {**(obj.get("spec") or {}), "unschedulable": True}}
+    text = f"cordon node {node}"
+    yield ProposedChange("cordon", f"node/{node}", "spec.unschedulable", False, True, text, fixed_node=fixed)
 
 
 def propose_paired_fixes(

@@ -49,7 +49,7 @@ from kube32_sim.features.preview.questions.survive import FailureAnalysis, analy
 from kube32_sim.features.preview.results import CandidatePod, Placement, Prediction, PreviewError, Workload
 from kube32_sim.features.preview.source.decoding import POD, decode_existing
 from kube32_sim.features.preview.source.kinds import DYNAMIC_ADMISSION_KINDS
-from kube32_sim.features.preview.warnings import Kind, Warnings
+from kube32_sim.features.preview.warnings import Kind, Severity, Warnings
 
 # Up to this many pods are always created in the copy to confirm the count. More are created only if something besides
 # the scheduler, such as a quota, may limit them.
@@ -302,7 +302,8 @@ class CapacityAnalysis:
         if upper < (found.rounds or 0):
             names = (item.name for item in self._templates)
             self._warnings.add(Kind.COUNT_NOT_CONFIRMED, names, checks="failures", count=upper * sum(planner.per_round))
-        # Each attempt gets its own warnings, because the user should see only those of the attempt that is returned.
+        # Each attempt gets its own warnings, because the user should see only those of the attempt that is returned,
+        # and the reasons why the next larger one fails.
         warnings: dict[int, Warnings] = {}
 
         async def simulate(rounds: int) -> FailureAnalysis:
@@ -335,6 +336,7 @@ class CapacityAnalysis:
                 upper = middle
                 failing = analysis
         self._warnings.extend(warnings[max(low, 0)])
+        self._warnings.extend(item for item in warnings[upper] if item.kind.value.severity is Severity.REASON)
         return replace(failing, rounds=None) if surviving is None else replace(surviving, worst=failing.worst)
 
 

@@ -1,9 +1,10 @@
 """Find the plans for `--nodes-needed`, and describe the cluster that they lead to."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from itertools import count, islice
+from typing import NamedTuple
 
 import orjson
 
@@ -23,6 +24,7 @@ from kube32_sim.features.preview.questions.apply.containers import check_contain
 from kube32_sim.features.preview.questions.apply.placements import report_moved_victims, report_reasons
 from kube32_sim.features.preview.questions.nodes_needed.assessment import ENOUGH, Assessment, Failures, assess
 from kube32_sim.features.preview.questions.nodes_needed.estimate import Estimate, Purchase
+from kube32_sim.features.preview.questions.nodes_needed.node_settings import list_selected_labels
 from kube32_sim.features.preview.questions.nodes_needed.search import (
     EXPECTS_ROOM,
     MAX_NODES,
@@ -35,6 +37,7 @@ from kube32_sim.features.preview.questions.plans.timing import list_timings
 from kube32_sim.features.preview.questions.plans.trial import Outcome, carry_out
 from kube32_sim.features.preview.questions.survive import (
     NODE,
+    DomainFailure,
     FailureAnalysis,
     analyze_failures,
     find_failure_domains,
@@ -42,6 +45,22 @@ from kube32_sim.features.preview.questions.survive import (
 from kube32_sim.features.preview.results import Placement, PreviewError
 from kube32_sim.features.preview.warnings import Kind, Warnings
 from kube32_sim.scheduler.kestrel.translation.unsupported import find_pinned_node
+
+
+class Need(NamedTuple):
+    """What fails without new nodes. That is either some pods, or a failure, or a race.
+
+    Attributes:
+        pods: The placements of the pods that get no room.
+        existing_pods: The keys of those among them that the manifests do not have.
+        failure: The worst loss of a node or zone.
+        race: The race that the pods can lose.
+    """
+
+    pods: Sequence[Placement] = ()
+    existing_pods: Collection[str] = ()
+    failure: DomainFailure | None = None
+    race: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,6 +74,8 @@ class NodesNeeded:
         failures: The problems of the manifests other than pods without a node.
         must_arrive_together: Pending pods could fill a node that is added before the others, ahead of its daemons.
         survival: The outcome of failures with the new nodes, if that was asked for.
+        need: Set if the plan adds nodes.
+        selected_labels: The keys of the labels by which anything chooses nodes.
     """
 
     nodes_first: Assessment
@@ -64,6 +85,8 @@ class NodesNeeded:
     survival: FailureAnalysis | None
     nodes_last: Assessment | None = None
     must_arrive_together: bool = False
+    need: Need | None = None
+    selected_labels: Collection[str] = ()
 
     @property
     def is_enough(self) -> bool:
@@ -101,11 +124,18 @@ async def count_needed_nodes(
 
     async with reopen_copy(cluster, manifests) as copy:
         trials = PlanTrials(copy, failures, progress)
-        if without_nodes and is_enough and await trials.always_suffices([apply], other_timings):
+        if without_nodes is None:
+            pods = [item for key, item in assessment.placements.items() if key in assessment.without_room]
+            need = Need(pods=pods, existing_pods={item.pod.key for item in assessment.others})
+        elif without_nodes.survival and not is_enough:
+            need = Need(failure=without_nodes.survival.worst)
+        elif timing := await trials.find_defeat([apply], other_timings):
+            need = Need(race=describe_race(copy, default, timing))
+        else:
             return without_nodes
         stuck = (pod for pod in list_stuck_pods(cluster) if pod.key in stuck_before)
         delete = DeletePods([pod.key for pod in stuck if needs_moving(pod.get_object())])
-        if delete.keys and await trials.always_suffices([delete, apply], [default, *other_timings]):
+        if delete.keys and not await trials.find_defeat([delete, apply], [default, *other_timings]):
             return await _finish(copy, [delete, apply], default, failures)
         templates, estimate = await _add_samples(cluster, templates, outcome, failures)
         add_nodes = partial(_build_addition, copy, templates)
@@ -129,7 +159,13 @@ async def count_needed_nodes(
         if result.luckier:
             race = describe_race(copy, result.timing, result.luckier)
             copy.warnings.add(Kind.RACE, answer.nodes_first.unplaced or "all pods", race=race)
-        return replace(answer, nodes_last=fewer.assessment if fewer else None, must_arrive_together=has_daemon_race)
+        return replace(
+            answer,
+            nodes_last=fewer.assessment if fewer else None,
+            must_arrive_together=has_daemon_race,
+            need=need if answer.nodes_first.total else None,
+            selected_labels=list_selected_labels(copy),
+        )
 
 
 def _find_domains(cluster: ClusterCopy, failures: Failures | None) -> dict[str, tuple[str, ...]]:

@@ -84,9 +84,10 @@ class PlanTrials:
         movable = sum(not is_tied_to_node(item.pod.obj) for item in assessment.placements.values())
         return Result(shortfall, assessment, timing, movable + displaced)
 
-    async def always_suffices(self, plan: Plan, timings: Iterable[Timing]) -> bool:
+    async def find_defeat(self, plan: Plan, timings: Iterable[Timing]) -> Timing | None:
+        """Return the first of the timings under which a plan is not enough."""
         attempt = partial(self.run, plan, goal=ENOUGH)
-        return (await compare_timings(timings, attempt, lambda result: result.shortfall == ENOUGH)).lost is None
+        return (await compare_timings(timings, attempt, lambda result: result.shortfall == ENOUGH)).lost
 
 
 class PurchaseSearch:

@@ -19,6 +19,7 @@ CHANGE_KINDS = (
     "toleration",
     "uncordon",
     "ready",
+    "cordon",
     "priority",
     "delete",
     "board",

@@ -312,8 +312,8 @@ def make_change(cluster: Kube32, change: JsonObject, workload: JsonObject) -> No
         case "priority":
             cluster.apply(build_priority_class("raised", change["to"]))
             spec["priorityClassName"] = "raised"
-        case "uncordon":
-            cluster.patch(f"node/{name}", {"spec": {"unschedulable": False}})
+        case "uncordon" | "cordon":
+            cluster.patch(f"node/{name}", {"spec": {"unschedulable": change["to"]}})
         case "board":
             addition = change["text"].partition(", then ")[0]
             like = addition.partition(" like ")[2]

@@ -1,0 +1,139 @@
+"""Test that an answer says why it is what it is, and what to do."""
+
+import pytest
+
+from tests.integration.features.preview.acting.scenarios import CONTROL_PLANE, ZONE, build_node, build_workload
+from tests.integration.features.preview.exports import running
+from tests.integration.features.preview.helpers import DRAIN, SURVIVE, machine, requesting, status_of, web
+from tests.support import objects
+
+TAINT = {"key": "dedicated", "value": "db", "effect": "NoSchedule"}
+
+
+def claiming(resource):
+    return [objects.container(resources={"limits": {"memory": "8Ki", f"esp32.io/{resource}": "1"}})]
+
+
+def labeled(node, labels):
+    return objects.with_metadata(node, labels={**node["metadata"]["labels"], **labels})
+
+
+@pytest.mark.parametrize(
+    ("selector", "needed"), [({"site": "lab"}, {"site": "lab"}), ({"kube32.io/board": "esp32-s3"}, None)]
+)
+def test_purchase_names_the_labels_that_a_board_does_not_bring(preview_files, selector, needed):
+    boards = [labeled(build_node(name, "esp32-s3"), {"site": "lab", "owner": "kim"}) for name in ("t1", "t2")]
+    question = (
+        boards,
+        [build_workload("Deployment", "web", "200Ki", 2, nodeSelector=selector)],
+        *SURVIVE,
+        "--nodes-needed",
+    )
+    (purchase,) = status_of(preview_files(*question))["nodesNeeded"]["nodes"]
+    assert purchase.get("labels") == needed
+    text = preview_files(*question, output="table").stdout
+    assert ("site=lab" in text) == bool(needed)
+    assert ("LABELS" in text) == bool(needed)
+    assert "Without new nodes, the worst case is node t1: 1 of its 1 pod would not run elsewhere" in text
+
+
+def test_purchase_names_its_taints_and_the_labels_of_an_affinity(preview_files):
+    terms = [{"matchExpressions": [{"key": "disk", "operator": "Exists"}]}]
+    affinity = {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": terms}}}
+    app = web(2, containers=requesting("3"), affinity=affinity, tolerations=[TAINT])
+    question = [machine("a", {"disk": "ssd", "app": "any"}, taints=[TAINT])], [app], "--nodes-needed"
+    (purchase,) = status_of(preview_files(*question))["nodesNeeded"]["nodes"]
+    assert purchase["labels"] == {"disk": "ssd"}
+    assert purchase["taints"] == [TAINT]
+    assert "disk=ssd   dedicated=db:NoSchedule" in preview_files(*question, output="table").stdout
+
+
+def test_purchase_says_what_fails_without_it_and_explain_offers_a_cordon(preview_files):
+    boards = [build_node("hub", "generic"), *(build_node(f"c{number}", "esp32-c3") for number in range(6))]
+    app = [web(6, containers=claiming("uart"))]
+    text = preview_files(boards, app, "--nodes-needed", output="table").stdout
+    print(text)
+    assert "would not run: hub rejects the pod" in text
+    pod = text.partition("ask --explain ")[2].partition(".\n")[0]
+    changes = status_of(preview_files(boards, app, "--explain", pod))["changes"]
+    (cordon,) = (change for change in changes if change["kind"] == "cordon")
+    assert cordon["text"] == "cordon node hub"
+    assert "stillPending" not in cordon
+    cordoned = [{**boards[0], "spec": {"unschedulable": True}}, *boards[1:]]
+    assert preview_files(cordoned, app).exit_code == 0
+
+
+def test_lack_of_room_is_the_reason_for_a_purchase_and_needs_no_cordon(preview_files):
+    question = [machine("a")], [web(2, containers=requesting("3"))]
+    without = status_of(preview_files(*question, "--nodes-needed"))["nodesNeeded"]["without"]
+    assert without["pods"] == ["default/web-1"]
+    assert without["reason"].startswith("default/web-1 would not run: 0/1 nodes are available: 1 Insufficient cpu")
+    changes = status_of(preview_files(*question, "--explain", "web-1"))["changes"]
+    assert "cordon" not in [change["kind"] for change in changes]
+
+
+@pytest.mark.parametrize(
+    ("containers", "reason"),
+    [
+        (claiming("i2c"), "rejects the pod"),
+        (build_workload("Pod", "p", "150Ki")["spec"]["containers"], "Insufficient memory"),
+    ],
+)
+def test_pod_that_is_bound_again_has_its_real_state(preview_files, containers, reason):
+    boards = [build_node(name, "esp32") for name in "ab"]
+    result = preview_files(boards, [web(2, containers=containers)], *SURVIVE, output="table")
+    assert result.stdout.startswith("No. 2 of 2 node failures would strand pods.")
+    assert "1 of its 1 pod would not run elsewhere" in result.stdout
+    assert "Reason: a pod of Deployment/web would not run: " in result.stderr
+    assert reason in result.stderr
+
+
+@pytest.mark.parametrize(("memory", "stranded"), [("3Gi", 1), ("4Gi", 0)])
+def test_race_strands_only_as_many_pods_as_the_worst_order(preview_files, memory, stranded):
+    def with_memory(name, amount):
+        return machine(name, amounts={"cpu": "4", "memory": amount, "pods": "20"})
+
+    def requesting_memory(amount):
+        return [objects.container(resources={"requests": {"memory": amount}})]
+
+    nodes = [with_memory("a", "16Gi"), with_memory("b", "4Gi"), with_memory("c", "4Gi"), with_memory("d", memory)]
+    large = running("large", "aa", containers=requesting_memory("4Gi"))
+    small = running("small", "a", containers=requesting_memory("1Gi"))
+    drain = status_of(preview_files([*nodes, *large, *small], [], *DRAIN))["drain"]
+    assert len(drain["stranded"]) == stranded
+
+
+@pytest.mark.parametrize(
+    ("cpu", "start"), [("3", "No. 1 pod would not run elsewhere: "), ("1", "The drain of node a finishes")]
+)
+def test_drain_whose_pods_find_no_room_begins_with_no(preview_files, cpu, start):
+    cluster = [machine("a"), machine("b"), *running("web", "ab", containers=requesting(cpu))]
+    assert preview_files(cluster, [], *DRAIN, output="table").stdout.startswith(start)
+
+
+def test_purchase_that_does_not_suffice_begins_with_no(preview_files):
+    app = [web(2, containers=requesting("3")), objects.named_pod("huge", containers=requesting("9"))]
+    text = preview_files([machine("a")], app, "--nodes-needed", output="table").stdout
+    assert text.startswith("No. More nodes like the existing ones would not help these pods: default/huge.")
+    assert "To get that far, which is not enough, add these nodes:" in text
+    enough = preview_files([machine("a")], app[:1], "--nodes-needed", output="table").stdout
+    assert enough.startswith("All pods fit with 1 more node.")
+    assert "\nAdd these nodes:" in enough
+
+
+def test_problem_of_the_manifests_begins_a_no(preview_files):
+    crashing = web(1, containers=[objects.container(command=["sh", "-c", "exit 1"])])
+    result = preview_files([machine("a"), machine("b")], [crashing], *SURVIVE, output="table")
+    assert result.stdout.startswith("No, because of the problems at the end.")
+
+
+@pytest.mark.parametrize(("workers", "stops"), [("abc", True), ("ab", False)])
+def test_count_that_stopped_evictions_limit_names_them(preview_files, workers, stops):
+    nodes = [machine("hub", {ZONE: "one", CONTROL_PLANE: ""}), machine("z", {ZONE: "two"})]
+    nodes += (machine(name, {ZONE: "one"}) for name in workers)
+    app = [web(1, containers=requesting("3"))]
+    result = preview_files(nodes, app, "--how-many", "--survive", "zone", "--workers-only", output="table")
+    assert result.stdout.startswith("No more pods would survive a failure.") == stops
+    assert "Limiting factor without a failure: insufficient cpu" in result.stdout
+    assert ("because Kubernetes would stop evicting pods" in result.stdout) == stops
+    assert ("Kubernetes slows or stops its evictions" in result.stderr) == stops
