@@ -66,7 +66,7 @@ def _serialize_need(need: Need, result: NodesNeeded) -> JsonObject:
 
 def _describe_need(need: Need, result: NodesNeeded) -> str:
     if need.failure and result.survival:
-        return f"the worst case is {describe_failure(need.failure, result.survival)}"
+        return f"the cluster would not survive the loss of {describe_failure(need.failure, result.survival)}"
     if need.race:
         return need.race
     if not need.pods:

@@ -109,23 +109,36 @@ def find_worst_failure(failures: Sequence[DomainFailure]) -> DomainFailure | Non
 
 
 async def analyze_failures(
-    cluster: ClusterCopy, domain_type: str, progress: Callable[[int], object] = int, *, spared: Collection[str] = ()
+    cluster: ClusterCopy,
+    domain_type: str,
+    progress: Callable[[int], object] = int,
+    *,
+    spared: Collection[str] = (),
+    stops_early: bool = False,
 ) -> FailureAnalysis:
     """Fail each node or zone in turn, except for the `spared` nodes.
 
-    `progress` is called with the number of nodes after each failure.
+    `progress` is called with the number of nodes after each failure. With `stops_early`, the first failure that
+    strands a pod is the last.
     """
     failures = []
     async for failure in iter_failures(cluster, domain_type, spared=spared):
         failures.append(failure)
         progress(len(failure.nodes))
-    return FailureAnalysis(domain_type, tuple(failures), find_worst_failure(failures), is_workers_only=bool(spared))
+        if stops_early and failure.stranded:
+            break
+    return summarize_failures(domain_type, failures, spared)
+
+
+def summarize_failures(domain_type: str, failures: Iterable[DomainFailure], spared: Collection[str]) -> FailureAnalysis:
+    ordered = tuple(sorted(failures, key=lambda failure: failure.domain))
+    return FailureAnalysis(domain_type, ordered, find_worst_failure(ordered), is_workers_only=bool(spared))
 
 
 async def iter_failures(
-    cluster: ClusterCopy, domain_type: str, *, spared: Collection[str], first: str | None = None
+    cluster: ClusterCopy, domain_type: str, *, spared: Collection[str], first: Sequence[str] = ()
 ) -> AsyncIterator[DomainFailure]:
-    """Yield the outcome of each failure once it is undone, starting with that of the domain `first`."""
+    """Yield the outcome of each failure once it is undone, starting with those of the domains in `first`."""
     domains = find_failure_domains(cluster.capture_state(), domain_type, cluster.warnings, spared=spared)
     cluster.start_experiment()
     check = DisplacementCheck(cluster)
@@ -133,7 +146,8 @@ async def iter_failures(
     static_pods = _group_static_pods(cluster.state)
     fingerprints = fingerprint_nodes(cluster) if domain_type == NODE else {}
     harmless: set[Hashable] = set()  # the fingerprints of the nodes whose failure left nothing to report
-    for domain, nodes in sorted(domains.items(), key=lambda item: item[0] != first):
+    for domain in filter(domains.__contains__, dict.fromkeys((*first, *domains))):
+        nodes = domains[domain]
         pods = list_movable_pods(cluster, nodes)
         keys = tuple(map(get_namespaced_name, pods))
         if control_plane.would_stop(nodes):

@@ -209,7 +209,7 @@ def test_wide_output_includes_per_node_tables(preview) -> None:
     out = result.stdout
     assert "NODE   DEPLOYMENT/WEB   DEPLOYMENT/DB   MEMORY%\n" in out
     assert "REASON                NODES\nInsufficient memory   2\n" in out
-    assert "NODE   DISPLACED   STRANDED   PODS WITHOUT A NODE\n" in out
+    assert "NODE   DISPLACED   STRANDED   PODS THAT WOULD NOT RUN\n" in out
 
 
 def test_how_many_option_reports_unlimited_capacity(files: Path, preview) -> None:
@@ -256,7 +256,7 @@ def test_survive_option_reports_whether_pods_fit_after_failure(preview) -> None:
     assert result.exit_code == 1
     out = result.stdout
     assert out.startswith(
-        "Pods that do not fit even without a failure: default/web-3.\n2 of 2 zone failures would leave pods pending"
+        "No. These pods would not run even without a failure: default/web-3.\n2 of 2 zone failures would strand pods"
     )
 
 

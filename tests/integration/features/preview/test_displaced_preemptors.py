@@ -27,7 +27,7 @@ def victim(cluster: Kube32) -> str:
 def test_worst_case_does_not_count_a_victim_among_the_pods_of_the_node(cluster, victim, run_cli):
     result = run_cli("preview", "--server", cluster.url, "--survive", "node")
     assert result.exit_code == 1
-    assert f"node linux-0: 1 pod would move, and 1 preempted pod would have no node ({victim})." in result.stdout
+    assert f"node linux-0: 1 pod would move, and 1 preempted pod would not run again ({victim})." in result.stdout
 
 
 def test_worst_case_lists_the_stranded_pods_of_the_node_apart_from_the_victims(cluster, victim, run_cli):
@@ -35,7 +35,7 @@ def test_worst_case_lists_the_stranded_pods_of_the_node_apart_from_the_victims(c
     cluster.advance(5)
     result = run_cli("preview", "--server", cluster.url, "--survive", "node")
     assert (
-        f"1 of its 2 pods would have no node (default/pinned), and 1 preempted pod would have no node ({victim})."
+        f"1 of its 2 pods would not run elsewhere (default/pinned), and 1 preempted pod would not run again ({victim})."
     ) in result.stdout
 
 

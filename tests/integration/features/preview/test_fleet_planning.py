@@ -79,14 +79,14 @@ def test_nodes_needed_names_the_zones_that_need_boards(preview):
 def test_no_number_of_nodes_saves_the_only_control_plane(preview):
     result = preview([CONTROLLER, *WORKERS], [web(3)], "--nodes-needed", "--survive", "zone")
     assert result.exit_code == 1
-    assert "No number of nodes helps. The cluster does not survive the loss of zone a" in result.stdout
+    assert "No. More nodes do not help. The cluster does not survive the loss of zone a" in result.stdout
     assert "--workers-only" in result.stdout
 
 
 def test_no_number_of_nodes_saves_the_only_zone(preview):
     result = preview(WORKERS[:1], [web(1)], "--nodes-needed", "--survive", "zone")
     assert result.exit_code == 1
-    assert "No number of nodes like the existing ones lets the cluster survive the loss of any zone" in result.stdout
+    assert "No. Nodes like the existing ones do not let the cluster survive the loss of any zone" in result.stdout
 
 
 @pytest.fixture

@@ -60,7 +60,7 @@ def test_only_board_nodes_report_free_resources(
         ("5Gi", ["-o", "json"], '"node": "linux-0"', 0),
         ("10Gi", ["--explain", "new"], "2 Insufficient memory", 1),
         ("2Gi", ["--how-many"], "pod/new    4\n", 0),
-        ("1Gi", ["--survive", "node"], "2 of 2 node failures would leave pods pending", 1),
+        ("1Gi", ["--survive", "node"], "2 of 2 node failures would strand pods", 1),
     ],
 )
 def test_preview_of_a_file_subtracts_running_pods(

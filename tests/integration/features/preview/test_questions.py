@@ -132,7 +132,7 @@ def test_nodes_needed_selects_the_node_that_pods_can_use(preview_files):
     fast = machine("fast", {"disk": "ssd"})
     app = web(3, containers=requesting("3"), nodeSelector={"disk": "ssd"})
     needed = status_of(preview_files([*NODES, fast], [app], "--nodes-needed"))["nodesNeeded"]
-    assert needed["nodes"] == [{"like": "fast", "count": 2, "daemonSetPods": 0}]
+    assert needed["nodes"] == [{"like": "fast", "count": 2, "daemonSetPods": 0, "labels": {"disk": "ssd"}}]
 
 
 def test_how_many_is_limited_by_a_storage_quota(preview_files):

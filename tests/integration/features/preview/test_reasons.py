@@ -11,7 +11,7 @@ TAINT = {"key": "dedicated", "value": "db", "effect": "NoSchedule"}
 
 
 def claiming(resource):
-    return [objects.container(resources={"limits": {"memory": "8Ki", f"esp32.io/{resource}": "1"}})]
+    return [objects.container(resources={"limits": {f"esp32.io/{resource}": "1"}})]
 
 
 def labeled(node, labels):
@@ -34,7 +34,7 @@ def test_purchase_names_the_labels_that_a_board_does_not_bring(preview_files, se
     text = preview_files(*question, output="table").stdout
     assert ("site=lab" in text) == bool(needed)
     assert ("LABELS" in text) == bool(needed)
-    assert "Without new nodes, the worst case is node t1: 1 of its 1 pod would not run elsewhere" in text
+    assert "Without new nodes, the cluster would not survive the loss of node t1: 1 of its 1 pod" in text
 
 
 def test_purchase_names_its_taints_and_the_labels_of_an_affinity(preview_files):
@@ -52,7 +52,6 @@ def test_purchase_says_what_fails_without_it_and_explain_offers_a_cordon(preview
     boards = [build_node("hub", "generic"), *(build_node(f"c{number}", "esp32-c3") for number in range(6))]
     app = [web(6, containers=claiming("uart"))]
     text = preview_files(boards, app, "--nodes-needed", output="table").stdout
-    print(text)
     assert "would not run: hub rejects the pod" in text
     pod = text.partition("ask --explain ")[2].partition(".\n")[0]
     changes = status_of(preview_files(boards, app, "--explain", pod))["changes"]

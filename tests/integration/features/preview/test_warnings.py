@@ -86,7 +86,7 @@ def test_only_the_default_output_abbreviates(preview_files):
     [
         ([named_pod("p", containers=requesting("9"))], (), ["POD", "p", "kube32-sim:", "Note:"]),
         ([named_pod("p"), workload("bad", -1)], (), ["POD", "p", "kube32-sim:", "Note:"]),
-        ([], ("--drain", "a"), ["The", "1", "Reason:", "Note:"]),
+        ([], ("--drain", "a"), ["No.", "The", "Reason:", "Note:"]),
     ],
     ids=["not placed", "rejected", "stranded"],
 )

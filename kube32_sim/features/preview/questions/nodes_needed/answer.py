@@ -25,11 +25,13 @@ from kube32_sim.features.preview.questions.apply.placements import report_moved_
 from kube32_sim.features.preview.questions.nodes_needed.assessment import ENOUGH, Assessment, Failures, assess
 from kube32_sim.features.preview.questions.nodes_needed.estimate import Estimate, Purchase
 from kube32_sim.features.preview.questions.nodes_needed.node_settings import list_selected_labels
+from kube32_sim.features.preview.questions.nodes_needed.nodes_last import NodesLastSearch
 from kube32_sim.features.preview.questions.nodes_needed.search import (
     EXPECTS_ROOM,
     MAX_NODES,
     PlanTrials,
     PurchaseSearch,
+    Result,
 )
 from kube32_sim.features.preview.questions.plans.races import describe_race
 from kube32_sim.features.preview.questions.plans.steps import AddNodes, ApplyManifests, DeletePods, Plan
@@ -53,7 +55,7 @@ class Need(NamedTuple):
     Attributes:
         pods: The placements of the pods that get no room.
         existing_pods: The keys of those among them that the manifests do not have.
-        failure: The worst loss of a node or zone.
+        failure: A loss of a node or zone that strands pods.
         race: The race that the pods can lose.
     """
 
@@ -99,7 +101,7 @@ async def count_needed_nodes(
     """Find the fewest nodes with which all pods run, and survive the `failures`, those of new nodes included.
 
     1. Apply the manifests to `cluster`. If that is enough under every timing, no node is needed.
-    2. Add one sample of each type of node to it, from which the estimate learns how much room each type has.
+    2. Add one sample of each type of node to it in a trial, from which the estimate learns how much room each type has.
     3. In a second copy, search among the plans that add nodes first, and then among those that add them last.
     4. Carry out the best of the former for good, with all checks.
 
@@ -114,58 +116,68 @@ async def count_needed_nodes(
     assessment = assess(cluster, [apply], outcome)
     domains = _find_domains(cluster, failures)
     templates = _list_templates(cluster, manifests, assessment, failures)
-    if not templates or any(map(ControlPlaneHosts(cluster).would_stop, domains.values())):
+    # Pods that do not run although they have room gain nothing from more nodes.
+    has_other_problem = not assessment.without_room and assessment.shortfall != ENOUGH
+    if not templates or has_other_problem or any(map(ControlPlaneHosts(cluster).would_stop, domains.values())):
         return await _describe(cluster, outcome, assessment, failures)
-    without_nodes = None if assessment.without_room else await _describe(cluster, outcome, assessment, failures)
-    is_enough = without_nodes is not None and without_nodes.is_enough
-    # Pods that do not run although they have room, or that run under every timing, gain nothing from more nodes.
-    if without_nodes and (assessment.shortfall != ENOUGH or (is_enough and not other_timings)):
-        return without_nodes
+    need = without_nodes = None
+    if assessment.without_room:
+        pods = [item for key, item in assessment.placements.items() if key in assessment.without_room]
+        need = Need(pods=pods, existing_pods={item.pod.key for item in assessment.others})
+    else:
+        without_nodes = await _describe(cluster, outcome, assessment, failures, stops_early=True)
+        if without_nodes.survival and not without_nodes.is_enough:
+            need = Need(failure=without_nodes.survival.worst)
+        elif not other_timings:
+            return without_nodes
 
     async with reopen_copy(cluster, manifests) as copy:
-        trials = PlanTrials(copy, failures, progress)
-        if without_nodes is None:
-            pods = [item for key, item in assessment.placements.items() if key in assessment.without_room]
-            need = Need(pods=pods, existing_pods={item.pod.key for item in assessment.others})
-        elif without_nodes.survival and not is_enough:
-            need = Need(failure=without_nodes.survival.worst)
-        elif timing := await trials.find_defeat([apply], other_timings):
+        hard_domains = [need.failure.domain] if need and need.failure else []
+        trials = PlanTrials(copy, failures, progress, hard_domains)
+        if without_nodes and need is None:
+            if (timing := await trials.find_defeat([apply], other_timings)) is None:
+                return without_nodes
             need = Need(race=describe_race(copy, default, timing))
-        else:
-            return without_nodes
         stuck = (pod for pod in list_stuck_pods(cluster) if pod.key in stuck_before)
         delete = DeletePods([pod.key for pod in stuck if needs_moving(pod.get_object())])
         if delete.keys and not await trials.find_defeat([delete, apply], [default, *other_timings]):
             return await _finish(copy, [delete, apply], default, failures)
-        templates, estimate = await _add_samples(cluster, templates, outcome, failures)
+        async with cluster.trial():
+            templates, estimate = await _add_samples(cluster, templates, outcome, failures)
         add_nodes = partial(_build_addition, copy, templates)
-
-        def add_nodes_last(purchase: Purchase) -> Plan:
-            return [apply, add_nodes(purchase), delete]
 
         def add_nodes_first(purchase: Purchase) -> Plan:
             # The warnings are about what follows the manifests. So if there are none, let all other steps follow them.
-            return [add_nodes(purchase), delete, apply] if manifests else add_nodes_last(purchase)
+            return [add_nodes(purchase), delete, apply] if manifests else [apply, add_nodes(purchase), delete]
 
-        result = await PurchaseSearch(trials, estimate, templates, add_nodes_first).find_fewest()
+        result = await PurchaseSearch(trials, estimate, templates, add_nodes_first, is_rehearsed=True).find_fewest()
         fewer = None
         if manifests and not estimate.hopeless_pods:
-            search = PurchaseSearch(trials, estimate, templates, add_nodes_last)
-            fewer = await search.find_fewer_than(result.assessment.total)
-        has_daemon_race = bool(copy.store.count(DAEMONSETS) and list_pending_pods(copy))
-        answer = await _finish(copy, result.assessment.plan, result.timing, failures)
-        if result.shortfall.stranded:
-            copy.warnings.add(Kind.ZONE_LIMITED, estimate.zone_limits)
-        if result.luckier:
-            race = describe_race(copy, result.timing, result.luckier)
-            copy.warnings.add(Kind.RACE, answer.nodes_first.unplaced or "all pods", race=race)
-        return replace(
-            answer,
-            nodes_last=fewer.assessment if fewer else None,
-            must_arrive_together=has_daemon_race,
-            need=need if answer.nodes_first.total else None,
-            selected_labels=list_selected_labels(copy),
-        )
+            last = NodesLastSearch(trials, estimate, templates, lambda purchase: [add_nodes(purchase), delete])
+            fewer = await last.find_fewer_than(result.assessment.total, applied=cluster, assessment=assessment)
+        return replace(await _finish_purchase(copy, result, estimate, failures, need), nodes_last=fewer)
+
+
+async def _finish_purchase(
+    cluster: ClusterCopy, result: Result, estimate: Estimate, failures: Failures | None, need: Need | None
+) -> NodesNeeded:
+    """Carry out the plan that the search has found, but do not repeat the failures if its trial has had them all."""
+    has_daemon_race = bool(cluster.store.count(DAEMONSETS) and list_pending_pods(cluster))
+    answer = await _finish(cluster, result.assessment.plan, result.timing, None if result.survival else failures)
+    if result.survival:
+        answer = replace(answer, survival=result.survival)
+        cluster.warnings.extend(result.warnings)
+    if result.shortfall.stranded:
+        cluster.warnings.add(Kind.ZONE_LIMITED, estimate.zone_limits)
+    if result.luckier:
+        race = describe_race(cluster, result.timing, result.luckier)
+        cluster.warnings.add(Kind.RACE, answer.nodes_first.unplaced or "all pods", race=race)
+    return replace(
+        answer,
+        must_arrive_together=has_daemon_race,
+        need=need if answer.nodes_first.total else None,
+        selected_labels=list_selected_labels(cluster),
+    )
 
 
 def _find_domains(cluster: ClusterCopy, failures: Failures | None) -> dict[str, tuple[str, ...]]:
@@ -182,7 +194,9 @@ def _list_templates(
     specs = [item.obj.get("spec") for item in manifests] + [
         item.pod.obj["spec"] for item in assessment.placements.values()
     ]
-    selecting = [orjson.dumps(specs), *(pod.raw for pod in (cluster.store.list(PODS) if failures else ()))]
+    # Take only the specs, because a bound pod has its node's zone among its labels.
+    specs += (pod.get_object()["spec"] for pod in (cluster.store.list(PODS) if failures else ()))
+    selecting = [orjson.dumps(specs)]
     fails_zones = failures is not None and failures.domain_type != NODE
     templates = list_node_templates(cluster, selecting, in_every_zone=fails_zones)
     # A node without a zone would seem to be the best buy, only because no failure of a zone takes it.
@@ -196,7 +210,7 @@ async def _add_samples(
     samples = _build_addition(cluster, templates, (1,) * len(templates))
     added = await carry_out(cluster, [samples])
     usable = {name: item for name, item in samples.nodes.items() if _runs_daemons(cluster, name)} or samples.nodes
-    changed = {uid for log in (*applied.logs, *added.logs) for uid in (*log.created, *log.decisions)}
+    changed = dict.fromkeys(uid for log in (*applied.logs, *added.logs) for uid in (*log.created, *log.decisions))
     estimate = Estimate(
         cluster,
         list(usable),
@@ -233,9 +247,17 @@ async def _finish(cluster: ClusterCopy, plan: Plan, timing: Timing, failures: Fa
 
 
 async def _describe(
-    cluster: ClusterCopy, outcome: Outcome, assessment: Assessment, failures: Failures | None
+    cluster: ClusterCopy,
+    outcome: Outcome,
+    assessment: Assessment,
+    failures: Failures | None,
+    *,
+    stops_early: bool = False,
 ) -> NodesNeeded:
-    """Run the checks that the trials of the search leave out, and give the reasons why pods do not run."""
+    """Run the checks that the trials of the search leave out, and give the reasons why pods do not run.
+
+    With `stops_early`, try no further failure once one has stranded a pod.
+    """
     problems = replace(await outcome.check_further(), placements=()).list_problems()
     problems += await check_containers(cluster, [item.final_pod for item in assessment.others if item.would_run])
     placements = assessment.placements
@@ -249,7 +271,10 @@ async def _describe(
         unhelped = []
     pinned = (key for key in unhelped if key in placements and _has_local_volume(cluster, placements[key]))
     cluster.warnings.add(Kind.LOCAL_VOLUME, pinned)
-    survival = await analyze_failures(cluster, failures.domain_type, spared=failures.spared) if failures else None
+    survival = None
+    if failures:
+        domain_type, spared = failures
+        survival = await analyze_failures(cluster, domain_type, spared=spared, stops_early=stops_early)
     return NodesNeeded(assessment, unhelped, problems, cluster.warnings, survival)
 
 

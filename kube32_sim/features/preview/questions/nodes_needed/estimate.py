@@ -1,9 +1,11 @@
 """Rank purchases by arithmetic, so that the search spends its trials on the most promising ones.
 
 Pods can only run if the nodes that they may use have enough room between them. That gives one condition for each kind
-of pod, each resource and each failure. The conditions ignore how the scheduler packs pods, so only a trial can say yes.
+of pod, each resource and each failure. The conditions ignore how the scheduler packs pods, so the scheduler alone
+then narrows the count. Only a trial can say yes.
 """
 
+from bisect import bisect_left
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
@@ -25,6 +27,7 @@ from kube32_sim.features.preview.accounting.room import make_schedulable
 from kube32_sim.features.preview.cluster_copy.change_log import find_workload
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_refused_by_kubelet, is_tied_to_node
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
+from kube32_sim.features.preview.questions.nodes_needed.rehearsal import Rehearsal
 from kube32_sim.features.preview.scheduling.boards import find_node_type, release_pods
 from kube32_sim.features.preview.scheduling.dry_run import DryRunScheduler
 from kube32_sim.features.preview.scheduling.profiles import create_dry_run
@@ -70,7 +73,7 @@ class Estimate:
     Args:
         cluster: The copy with the manifests, and with one sample node of each template.
         samples: The names of those nodes, in the order of the templates.
-        changed: The UIDs of the pods that have been created or scheduled since the question was asked.
+        changed: The UIDs of the pods that have been created or scheduled since the question was asked, in that order.
         failures: The nodes of each failure that the pods must survive, by the name of its node or zone.
         unusable: The samples of further templates, which no purchase has.
         fails_single_nodes: The failures are those of nodes, and not of zones.
@@ -106,6 +109,20 @@ class Estimate:
         )
         self._has_only_boards = all(reports_free_resources(node) and find_node_type(node) for node in state.nodes)
         self._shapes: dict[object, _Shape] = {}
+        positions = {uid: index for index, uid in enumerate(changed)}
+        queue = sorted(
+            to_place, key=lambda pod: (-(pod["spec"].get("priority") or 0), positions.get(_get_uid(pod), -1))
+        )
+        movable = [make_schedulable(cluster, pod) for pod in queue if not is_tied_to_node(pod)]
+        self._rehearsal = Rehearsal(
+            self._scheduler,
+            movable,
+            nodes={get_name(node): node for node in state.nodes},
+            samples=samples,
+            unusable=unusable,
+            failures=failures,
+            by_node=fails_single_nodes,
+        )
         self.hopeless_pods = sum(map(self._is_hopeless, filter(_lacks_room, to_place)))
 
         needed = Counter(self._find_shape(pod) for pod in to_place if not is_tied_to_node(pod))
@@ -130,6 +147,24 @@ class Estimate:
             width = _BEAM_WIDTH if len(self._ranked) <= _BEAM_WIDTH else 1
             self._ranked.append(sorted(grown, key=self._rate, reverse=True)[:width])
         return self._ranked[total]
+
+    def narrow(self, fewest: int, most: int) -> int:
+        """Return the lowest total from `fewest` up with which the scheduler alone places all pods, or else `fewest`."""
+
+        def places_all(total: int) -> bool:
+            return self._rehearsal.places_all(self.rank(total)[0])
+
+        most = min(most, len(self._rehearsal.pods))
+        low = high = fewest
+        while not places_all(high):
+            if high >= most or self.hopeless_pods:
+                return fewest
+            low, high = high + 1, min(most, 2 * high - fewest + 1)
+        return low + bisect_left(range(low, high), True, key=places_all)
+
+    def is_worth_a_trial(self, purchase: Purchase) -> bool:
+        """Return whether the scheduler alone finds room for all pods, also after each failure, if nodes come first."""
+        return self._rehearsal.places_all(purchase, with_failures=True)
 
     def _rate(self, purchase: Purchase) -> tuple[bool, list[float], int, Purchase]:
         """Among equals, prefer an even mix, which suits pods that spread over zones, and then smaller nodes."""

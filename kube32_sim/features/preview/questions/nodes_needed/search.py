@@ -3,6 +3,8 @@
 More nodes do not always help. They can draw small pods apart, so that a large one finds no room. So the search calls a
 purchase sufficient only after its own trials, and gives up only after a trial with a node for every pod.
 
+Trials are slow, so the scheduler alone proposes the count with which to start, and screens other mixes of nodes.
+
 Most timings make no difference. The search therefore uses the default one, and tries the others only on its result. If
 one of them defeats that result, the search starts again with that timing too.
 """
@@ -30,12 +32,20 @@ from kube32_sim.features.preview.questions.plans.races import compare_timings
 from kube32_sim.features.preview.questions.plans.steps import Plan
 from kube32_sim.features.preview.questions.plans.timing import list_timings
 from kube32_sim.features.preview.questions.plans.trial import carry_out
-from kube32_sim.features.preview.questions.survive import iter_failures
+from kube32_sim.features.preview.questions.survive import (
+    DomainFailure,
+    FailureAnalysis,
+    iter_failures,
+    summarize_failures,
+)
+from kube32_sim.features.preview.warnings import PreviewWarning
 
 # The search gives up at this many new nodes.
 MAX_NODES = 2048
 # Before it concludes that a number of nodes is too low, it tries this many purchases that the estimate allows.
 _MAX_ALTERNATIVES = 8
+# Up to this step, the number of nodes grows slowly even if the losses strand no fewer pods.
+_PATIENT_STEP = 4
 EXPECTS_ROOM = ApplyOptions(expects_room=True)
 
 
@@ -45,6 +55,8 @@ class Result(NamedTuple):
     Attributes:
         pods: The number of movable pods that needed a node, in the plan and in its largest failure.
         luckier: Another timing, with which the plan was enough although it is not with this one.
+        survival: The outcome of the failures, if all were tried.
+        warnings: Those of the trial.
     """
 
     shortfall: Shortfall
@@ -52,37 +64,57 @@ class Result(NamedTuple):
     timing: Timing
     pods: int
     luckier: Timing | None = None
+    survival: FailureAnalysis | None = None
+    warnings: Iterable[PreviewWarning] = ()
 
 
 class PlanTrials:
-    """Trials of plans in a copy that they leave unchanged. `progress` gets 1 for each."""
+    """Trials of plans in a copy that they leave unchanged. `progress` gets 1 for each.
 
-    def __init__(self, cluster: ClusterCopy, failures: Failures | None, progress: Callable[[int], object]) -> None:
+    A failure that has defeated one plan is likely to defeat the next. So its node or zone goes to the front of
+    `hard_domains`, which are tried first.
+    """
+
+    def __init__(
+        self,
+        cluster: ClusterCopy,
+        failures: Failures | None,
+        progress: Callable[[int], object],
+        hard_domains: list[str],
+    ) -> None:
         self.cluster = cluster
         self._failures = failures
         self._progress = progress
-        # The failure that has defeated one plan is likely to defeat the next, so it is tried first.
-        self._hardest_domain: str | None = None
+        self._hard_domains = hard_domains
+
+    def for_copy(self, cluster: ClusterCopy) -> PlanTrials:
+        return PlanTrials(cluster, self._failures, self._progress, self._hard_domains)
 
     async def run(self, plan: Plan, timing: Timing, goal: Shortfall | None) -> Result:
         """Try a plan, and then the failures. Leave out the remaining ones once it has missed the `goal`, if any."""
         cluster = self.cluster
         self._progress(1)
-        async with cluster.trial():
+        async with cluster.trial() as trial:
             assessment = assess(cluster, plan, await carry_out(cluster, plan, timing, EXPECTS_ROOM))
-            shortfall = assessment.shortfall
-            displaced = 0
-            if self._failures and shortfall == ENOUGH:
-                domain_type, spared = self._failures
-                async for failure in iter_failures(cluster, domain_type, spared=spared, first=self._hardest_domain):
-                    displaced = max(displaced, failure.moved)
-                    stranded = len(failure.stranded) + len(failure.control_plane)
-                    shortfall = Shortfall(stranded=shortfall.stranded + stranded)
-                    if goal is not None and shortfall > goal:
-                        self._hardest_domain = failure.domain
-                        break
-        movable = sum(not is_tied_to_node(item.pod.obj) for item in assessment.placements.values())
-        return Result(shortfall, assessment, timing, movable + displaced)
+            movable = sum(not is_tied_to_node(item.pod.obj) for item in assessment.placements.values())
+            result = Result(assessment.shortfall, assessment, timing, movable, warnings=trial.warnings)
+            if self._failures and result.shortfall == ENOUGH:
+                result = await self._try_failures(result, self._failures, goal)
+        return result
+
+    async def _try_failures(self, result: Result, failures: Failures, goal: Shortfall | None) -> Result:
+        tried: list[DomainFailure] = []
+        movable = result.pods
+        domain_type, spared = failures
+        async for failure in iter_failures(self.cluster, domain_type, spared=spared, first=self._hard_domains):
+            tried.append(failure)
+            stranded = result.shortfall.stranded + len(failure.stranded) + len(failure.control_plane)
+            pods = max(result.pods, movable + failure.moved)
+            result = result._replace(shortfall=Shortfall(stranded=stranded), pods=pods)
+            if goal is not None and result.shortfall > goal:
+                self._hard_domains.insert(0, failure.domain)
+                return result
+        return result._replace(survival=summarize_failures(domain_type, tried, spared))
 
     async def find_defeat(self, plan: Plan, timings: Iterable[Timing]) -> Timing | None:
         """Return the first of the timings under which a plan is not enough."""
@@ -91,7 +123,10 @@ class PlanTrials:
 
 
 class PurchaseSearch:
-    """The search among the plans that `build_plan` makes of purchases. The `templates` start with the smallest."""
+    """The search among the plans that `build_plan` makes of purchases. The `templates` start with the smallest.
+
+    `is_rehearsed` means that the pods come after the nodes, as they do when the estimate runs the scheduler alone.
+    """
 
     def __init__(
         self,
@@ -99,23 +134,28 @@ class PurchaseSearch:
         estimate: Estimate,
         templates: Sequence[NodeTemplate],
         build_plan: Callable[[Purchase], Plan],
+        *,
+        is_rehearsed: bool = False,
     ) -> None:
         self._trials = trials
         self._estimate = estimate
         self._templates = templates
         self._build_plan = build_plan
         self._goal = ENOUGH
+        self._is_rehearsed = is_rehearsed
         self._results: dict[Purchase, dict[Timing, Result]] = defaultdict(dict)
         self._all_timings = list_timings(trials.cluster, build_plan(estimate.rank(1)[0]))
         self._timings = [DEFAULT_TIMING]
         totals = range(1, MAX_NODES + 1)
         self._fewest_possible = next((total for total in totals if any(self._iter_promising(total))), 1)
+        self._likely_total = self._fewest_possible
 
     async def find_fewest(self) -> Result:
         """Return the fewest nodes that are enough.
 
         If none are, return a purchase that only a race defeats, or else the fewest nodes that achieve the most.
         """
+        self._likely_total = self._estimate.narrow(self._fewest_possible, MAX_NODES)
         if found := await self._search(self._find_any) or self._find_race():
             return found
         # The two largest purchases are the best one by the estimate, and the one with plenty of every type.
@@ -145,7 +185,7 @@ class PurchaseSearch:
 
     async def _find_any(self) -> Purchase | None:
         """Try ever larger purchases, and return the first that holds."""
-        total = self._fewest_possible
+        total = self._likely_total
         step = 1
         previous = None
         while not await self._holds(purchase := self._estimate.rank(total)[0]):
@@ -158,7 +198,9 @@ class PurchaseSearch:
                 plenty = (min(most, MAX_NODES // len(purchase)),) * len(purchase)
                 return await self._find_among([plenty, *self._iter_promising(self._fewest_possible)])
             if previous is not None:
-                step *= 2 if result.shortfall < previous else 8
+                # A trial ends at its first failed loss, so a few more nodes may show no progress although they help.
+                is_promising = result.shortfall < previous or (result.shortfall.stranded and step < _PATIENT_STEP)
+                step *= 2 if is_promising else 8
             previous = result.shortfall
             total = min(total + step, most)
         return purchase
@@ -169,6 +211,9 @@ class PurchaseSearch:
         if self._goal != ENOUGH and await self._holds(nothing):
             return nothing
         totals = range(self._fewest_possible, sum(purchase))
+        if totals and sum(purchase) == self._likely_total:
+            # If the scheduler was right, this one fails, which leaves nothing to bisect.
+            await self._holds(self._estimate.rank(totals[-1])[0])
         purchase = await self._bisect([self._estimate.rank(total)[0] for total in totals]) or purchase
         while smaller := await self._remove_nodes(purchase) or await self._replace_nodes(purchase):
             purchase = smaller
@@ -176,7 +221,7 @@ class PurchaseSearch:
             zone = self._templates[index].zone
             smaller_types = (other for other in range(index) if count and self._templates[other].zone == zone)
             exchanged = (add(add(purchase, index, -count), other, count) for other in smaller_types)
-            purchase = await self._find_among(filter(self._estimate.may_suffice, exchanged)) or purchase
+            purchase = await self._find_among(self._screen(filter(self._estimate.may_suffice, exchanged))) or purchase
         return purchase
 
     async def _remove_nodes(self, purchase: Purchase) -> Purchase | None:
@@ -190,7 +235,19 @@ class PurchaseSearch:
     async def _replace_nodes(self, purchase: Purchase) -> Purchase | None:
         """Return any mix of one node fewer that holds too."""
         is_worth_trying = self._goal == ENOUGH and sum(purchase) > 1
-        return await self._find_among(self._iter_promising(sum(purchase) - 1)) if is_worth_trying else None
+        return (
+            await self._find_among(self._screen(self._iter_promising(sum(purchase) - 1))) if is_worth_trying else None
+        )
+
+    def _screen(self, alternatives: Iterable[Purchase]) -> Iterable[Purchase]:
+        """Leave out the alternatives that the scheduler alone expects to fail.
+
+        Do not trust it if it would have ruled out a purchase that has held.
+        """
+        held = (purchase for purchase, results in self._results.items() if results and not self._has_failed(purchase))
+        if not self._is_rehearsed or self._goal != ENOUGH or not all(map(self._estimate.is_worth_a_trial, held)):
+            return alternatives
+        return filter(self._estimate.is_worth_a_trial, islice(alternatives, _MAX_ALTERNATIVES))
 
     def _iter_promising(self, total: int) -> Iterator[Purchase]:
         return filter(self._estimate.may_suffice, self._estimate.rank(total))
