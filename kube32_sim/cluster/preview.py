@@ -115,7 +115,6 @@ class PreviewControlPlane:
         self._controllers = _ScopedControllerManager(
             scope,
             errors,
-            binds_daemon_pods=self._spec.binds_daemon_pods,
             options=self._options,
             scheduler=self.scheduler,
             table=registry.table,
@@ -260,12 +259,9 @@ class _FreezingRuntime(ContainerRuntime):
 class _ScopedControllerManager(ControllerManager):
     """A controller manager that works only within a `RunScope`."""
 
-    def __init__(
-        self, scope: RunScope, errors: dict[str, dict[str, str]], *, binds_daemon_pods: bool, **arguments: Any
-    ) -> None:
+    def __init__(self, scope: RunScope, errors: dict[str, dict[str, str]], **arguments: Any) -> None:
         self._scope = scope
         self._errors = errors
-        self._binds_daemon_pods = binds_daemon_pods
         super().__init__(**arguments)
 
     def _select_rows(self, profile: Profile) -> Iterable[ControllerDescriptor]:
@@ -274,8 +270,6 @@ class _ScopedControllerManager(ControllerManager):
                 continue
             if row.name == "horizontalpodautoscaling":
                 yield replace(row, create=_create_autoscaler)
-            elif row.name == "daemonset" and profile.traits.has_upstream_workloads and not self._binds_daemon_pods:
-                yield replace(row, create=_create_daemon_set_controller)
             else:
                 yield row
 
@@ -291,12 +285,6 @@ class _ScopedControllerManager(ControllerManager):
             errors=self._errors.setdefault(row.name, {}),
         )
         return runner
-
-
-def _create_daemon_set_controller(context: ControllerContext) -> Controller:
-    from kube32_controllers.upstream.daemonset.controller import DaemonSetController
-
-    return DaemonSetController()
 
 
 def _create_autoscaler(context: ControllerContext) -> Controller:

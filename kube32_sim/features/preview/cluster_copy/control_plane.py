@@ -26,7 +26,6 @@ class ControlPlaneSpec:
 
     Attributes:
         algorithm: The scheduling rules. It has an empty cache, which the caller must keep up to date.
-        binds_daemon_pods: The DaemonSet controller bypasses the scheduler, as it does with `--scheduler-profile`.
         delays_pods: Pods take their usual time to start and stop, because that affects the final state.
         is_simulator: The state comes from a simulator. Any other cluster is assumed to run all its provisioners.
         admission: The plugins of a cluster other than a simulator.
@@ -36,7 +35,6 @@ class ControlPlaneSpec:
 
     profile: ProfileChoice
     algorithm: SchedulingAlgorithm
-    binds_daemon_pods: bool
     delays_pods: bool
     is_simulator: bool
     is_strict: bool

@@ -123,7 +123,6 @@ class ClusterCopy:
 
     Attributes:
         manifests: Those that may be applied. Like `scope`, `loaded` and `backends`, they are available after `load`.
-        binds_daemon_pods: See `ControlPlaneSpec`.
         scores_by_reports: A board's score changes when it reports the pods that it has started.
         reserved_names: The (namespace, name) pairs that generated pod names must avoid.
         on_webhook: Answers in place of each matching admission webhook.
@@ -149,7 +148,6 @@ class ClusterCopy:
         self.on_webhook: WebhookStandIn = lambda webhook, request, is_mutating: None
         self.on_pod_created: Callable[[int], object] = int
         algorithm = create_algorithm(profile, state.scheduler_config, state.firmware, strict=self.is_strict)
-        self.binds_daemon_pods = self.profile == state.server_profile and self.profile.overrides_scheduler
         has_boards = any(map(reports_free_resources, state.nodes))
         self.scores_by_reports = has_boards and algorithm.model.policy.scores_by_allocatable
         # Without a delay, a pod could stop, or start and be reported, in the middle of a pass of kube32's controllers.
@@ -160,7 +158,6 @@ class ClusterCopy:
         spec = ControlPlaneSpec(
             profile=self.profile,
             algorithm=algorithm,
-            binds_daemon_pods=self.binds_daemon_pods,
             delays_pods=works_in_passes or depends_on_started_pods,
             is_simulator=bool(state.server_profile),
             is_strict=self.is_strict,

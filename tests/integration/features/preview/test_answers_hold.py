@@ -219,8 +219,7 @@ def test_explain_names_the_race_that_a_pod_loses_only_by_coming_last(sizes):
     assert "the pods of several workloads race for their room" in answer.stderr
 
 
-def test_explain_does_not_advise_freeing_room_for_which_another_pod_preempts_forever():
-    # The daemon pod always returns to its node, so `large` never runs, and keeps its nomination.
+def test_remedies_hold_beside_a_pod_that_has_preempted_a_daemon():
     existing = [
         build_workload("DaemonSet", "agent", "4Gi"),
         build_workload("Pod", "old", "3Gi", priorityClassName="urgent"),
@@ -229,7 +228,7 @@ def test_explain_does_not_advise_freeing_room_for_which_another_pod_preempts_for
     ]
     options = {**KUBERNETES, "scheduler_profile": "kestrel"}
     scenario = Scenario(options, [MACHINE, build_node("n1", "linux")], existing, [])
-    assert "delete" not in list_remedies(ask_about(scenario, "--explain", "pending"))
+    assert check_explain(scenario) == "yes"
 
 
 def test_explain_does_not_advise_a_rollout_whose_pods_race_with_another_on_their_board():
@@ -575,8 +574,7 @@ def test_answer_allows_for_a_pod_that_is_placed_before_more_urgent_ones(check, v
     assert check(Scenario(KUBERNETES, nodes, existing, manifests)) == verdict
 
 
-def test_explanation_omits_a_priority_at_which_two_replicas_would_preempt_a_daemon_forever():
-    """Both replicas are nominated to n0, where the DaemonSet's controller keeps binding a new pod."""
+def test_remedies_hold_if_two_replicas_could_preempt_a_daemon():
     nodes = [MACHINE, build_node("n1", "linux")]
     existing = [build_workload("Pod", "old", "12800Mi", nodeSelector={HOSTNAME: "n0"})]
     manifests = [
@@ -587,7 +585,7 @@ def test_explanation_omits_a_priority_at_which_two_replicas_would_preempt_a_daem
     scenario = Scenario({**KUBERNETES, "scheduler_profile": "kestrel"}, nodes, existing, manifests)
     remedies = list_remedies(ask_about(scenario, "--explain", "web-0"))
     assert "board" in remedies
-    assert "priority" not in remedies
+    assert check_explain(scenario) == "yes"
 
 
 @pytest.mark.parametrize("options", [(), ("node",)])

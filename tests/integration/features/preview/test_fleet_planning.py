@@ -2,6 +2,8 @@
 
 import pytest
 
+from kube32_sim.features.preview.questions.nodes_needed.search import PlanTrials
+from kube32_sim.features.preview.questions.plans.steps import ApplyManifests
 from tests.integration.features.preview.acting.scenarios import (
     CONTROL_PLANE,
     WASM_IMAGE,
@@ -13,8 +15,8 @@ from tests.integration.features.preview.acting.scenarios import (
     count_pods,
     list_waiting_pods,
 )
-from tests.integration.features.preview.exports import write_export
-from tests.integration.features.preview.helpers import status_of
+from tests.integration.features.preview.exports import workload, write_export
+from tests.integration.features.preview.helpers import machine, requesting, status_of
 from tests.support.objects import with_metadata
 
 CONTROLLER = with_metadata(build_node("main", "esp32"), labels={ZONE: "a", CONTROL_PLANE: ""})
@@ -143,3 +145,22 @@ def test_explain_counts_the_waiting_replicas_in_an_export_of_pods(preview_files)
     (board,) = (change for change in changes if change["kind"] == "board")
     assert board["helped"] == 1
     assert board["stillPending"] == 1
+
+
+def test_search_tries_only_the_answer_and_the_count_below_it(preview_files, monkeypatch):
+    totals = set()
+    run = PlanTrials.run
+
+    async def record_total(trials, plan, timing, goal):
+        result = await run(trials, plan, timing, goal)
+        if isinstance(plan[-1], ApplyManifests):
+            totals.add(result.assessment.total)
+        return result
+
+    monkeypatch.setattr(PlanTrials, "run", record_total)
+    # The sums allow 5 new nodes, but the small pods spread over all nodes, and leave no room for a large one.
+    app = [workload("small", 7, containers=requesting("1100m")), workload("large", 4, containers=requesting("3"))]
+    needed = status_of(preview_files([machine("a")], app, "--nodes-needed"))["nodesNeeded"]
+    assert needed["total"] == 10
+    assert totals == {9, 10}
+    assert needed["afterManifests"]["total"] == 6

@@ -42,14 +42,14 @@ def test_preview_says_that_the_preemptor_may_never_get_its_node(topology, tmp_pa
     assert "1 of 1 pods would not be placed" in result.stderr
 
 
-def test_preview_under_kestrel_stops_preempting_daemon_pods_that_bypass_the_scheduler(tmp_path, run_cli):
+def test_preview_under_kestrel_preempts_a_daemon_pod_only_once(tmp_path, run_cli):
     app = write_export(tmp_path / "app.json", [URGENT])
     with Cluster(profile="kubernetes", scheduler_profile="kestrel", clock="virtual", nodes="linux=1") as cluster:
         cluster.apply([HIGH, workload("batch", kind="DaemonSet")])
         cluster.advance(5)
         result = run_cli("preview", "--server", cluster.url, "-f", app)
-    assert result.exit_code == 1
-    assert EXPLANATION in result.stdout
+    assert result.exit_code == 0
+    assert "evicts 1: default/batch-" in result.stdout
 
 
 @pytest.fixture

@@ -52,10 +52,8 @@ def _iter_arrivals(cluster: ClusterCopy, applied: Sequence[Manifest], explained:
     new_workloads = list_workloads(applied)
     has_daemons = cluster.store.count(DAEMONSETS) > 0 or any(item.kind == "DaemonSet" for item in new_workloads)
     has_movable_pods = bool(new_workloads) or not all(map(is_tied_to_node, pending))
-    # Kubernetes' controller binds its pods before a node is Ready, if it does not leave that to the scheduler.
-    are_daemons_first = cluster.traits.has_upstream_workloads and cluster.binds_daemon_pods
     is_one_by_one = fills_nodes_one_by_one(cluster)
-    has_daemon_race = has_daemons and has_movable_pods and not are_daemons_first
+    has_daemon_race = has_daemons and has_movable_pods
     if has_daemon_race or (is_one_by_one and (len(pending) > 1 or new_workloads)):
         yield Timing(ArrivalOrder.PENDING_FIRST)
     if not is_one_by_one:
