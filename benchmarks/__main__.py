@@ -90,6 +90,7 @@ BENCHMARKS: dict[str, Benchmark] = {
     "profiles": profiles.compare_profiles,
     "rbac": rbac.measure_decisions,
     "preview-api": previews.measure_previews,
+    "preview-purchases": previews.measure_purchases,
     "preview-questions": previews.measure_questions,
     "durable": durability.measure_durable_writes,
     "durable-start": durability.measure_durable_startup,

@@ -6,6 +6,7 @@ import subprocess
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from typing import NamedTuple
 
 import orjson
 
@@ -166,6 +167,64 @@ def ask_questions(folder: Path, *, scale: int) -> list[Measurement]:
             expected="The cluster survives",
         ),
     ]
+
+
+def build_nodes(count: int, types: Sequence[str], zones: str) -> Iterator[JsonObject]:
+    """Yield the Nodes of a fleet file, in which each zone gets each type in turn."""
+    for number in range(count):
+        labels = {"topology.kubernetes.io/zone": zones[number // len(types) % len(zones)]}
+        annotations = {"sim.kube32.io/runs-as": types[number % len(types)]}
+        metadata = {"name": f"n{number:02}", "labels": labels, "annotations": annotations}
+        yield {"apiVersion": "v1", "kind": "Node", "metadata": metadata}
+
+
+class Purchase(NamedTuple):
+    """A question for `--nodes-needed`. Each of the `workloads` is a number of replicas and their requests."""
+
+    name: str
+    nodes: int
+    types: Sequence[str]
+    zones: str
+    workloads: Sequence[tuple[int, JsonObject]]
+    survive: str | None = None
+
+
+def on_boards(*sizes: tuple[int, int]) -> list[tuple[int, JsonObject]]:
+    return [(replicas, {"memory": f"{kibibytes}Ki"}) for replicas, kibibytes in sizes]
+
+
+TWO_TYPES = ("esp32-s3", "esp32-c3")
+THREE_TYPES = ("esp32", "esp32-s3", "esp32-c6")
+PURCHASES = (
+    Purchase("boards-8", 8, TWO_TYPES, "a", on_boards((8, 96), (8, 64), (10, 40)), "node"),
+    Purchase("boards-10", 10, ("esp32", *TWO_TYPES), "ab", on_boards((10, 100), (14, 48), (12, 24)), "node"),
+    Purchase("zones-4", 16, TWO_TYPES, "abcd", on_boards((14, 96), (16, 64), (20, 32)), "zone"),
+    Purchase("zones-3", 16, THREE_TYPES, "abc", on_boards((10, 120), (20, 50), (20, 20)), "zone"),
+    Purchase("linux-20", 20, ["linux"], "a", [(20, {"cpu": f"{cpu}m"}) for cpu in (1300, 200, 900, 700, 1700, 350)]),
+    Purchase("linux-40", 40, ["linux"], "a", [(40, {"cpu": f"{cpu}m"}) for cpu in range(150, 1050, 90)]),
+)
+
+
+def ask_for_purchase(folder: Path, purchase: Purchase) -> Measurement:
+    fleet = folder / "fleet.json"
+    app = folder / "app.json"
+    save_manifests(fleet, *build_nodes(purchase.nodes, purchase.types, purchase.zones))
+    workloads = []
+    for index, (replicas, requests) in enumerate(purchase.workloads):
+        workloads.append(build_workload(f"d{index}", replicas, "0"))
+        workloads[-1]["spec"]["template"]["spec"]["containers"][0]["resources"] = {"requests": requests}
+    save_manifests(app, *workloads)
+    options = ["--nodes-needed", *(["--survive", purchase.survive] if purchase.survive else [])]
+    seconds = run_command("preview", "--nodes", fleet, "-f", app, *options, expected="Add these nodes")
+    pods = sum(replicas for replicas, _ in purchase.workloads)
+    title = f"{' '.join(options)}, {purchase.nodes} nodes, {pods} pods"
+    return Measurement(f"preview-{purchase.name}", title, seconds, "s", note="CPU time")
+
+
+async def measure_purchases(bench: Bench) -> list[Measurement]:
+    with TemporaryDirectory() as folder:
+        purchases = PURCHASES[:1] if bench.quick else PURCHASES
+        return [await asyncio.to_thread(ask_for_purchase, Path(folder), purchase) for purchase in purchases]
 
 
 async def measure_questions(bench: Bench) -> list[Measurement]:
