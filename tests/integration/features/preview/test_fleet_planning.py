@@ -163,4 +163,4 @@ def test_search_tries_only_the_answer_and_the_count_below_it(preview_files, monk
     needed = status_of(preview_files([machine("a")], app, "--nodes-needed"))["nodesNeeded"]
     assert needed["total"] == 10
     assert totals == {9, 10}
-    assert needed["afterManifests"]["total"] == 6
+    assert needed["afterManifests"]["total"] == 8

@@ -115,7 +115,7 @@ def test_nodes_needed_does_not_rule_out_that_a_board_would_help_a_driver(cluster
     manifests = [module("app", "48Ki", SUBSCRIPTION)]
     result = preview_cluster(cluster, manifests, "--nodes-needed", "-o", "table")
     assert result.exit_code == 1
-    assert result.stdout.startswith(f"These pods would not run, for the reasons below: default/{DRIVER}.")
+    assert result.stdout.startswith(f"No. These pods would not run, for the reasons below: default/{DRIVER}.")
 
     # The scheduler breaks a tie by name, so this board gets the subscriber.
     apply_in_turn(cluster, fleet_node("annex", "atoms3-lite"), *manifests)

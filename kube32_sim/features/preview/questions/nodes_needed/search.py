@@ -218,11 +218,17 @@ class PurchaseSearch:
         while smaller := await self._remove_nodes(purchase) or await self._replace_nodes(purchase):
             purchase = smaller
         for index, count in reversed(list(enumerate(purchase))):
-            zone = self._templates[index].zone
-            smaller_types = (other for other in range(index) if count and self._templates[other].zone == zone)
+            smaller_types = self._list_smaller_types(index) if count else ()
             exchanged = (add(add(purchase, index, -count), other, count) for other in smaller_types)
             purchase = await self._find_among(self._screen(filter(self._estimate.may_suffice, exchanged))) or purchase
         return purchase
+
+    def _list_smaller_types(self, index: int) -> list[int]:
+        """Return the templates before one that are in its zone, or whose type has no template there."""
+        zone = self._templates[index].zone
+        sizes = {item.size for item in self._templates if item.zone == zone}
+        earlier = enumerate(self._templates[:index])
+        return [other for other, item in earlier if item.zone == zone or item.size not in sizes]
 
     async def _remove_nodes(self, purchase: Purchase) -> Purchase | None:
         """Return a purchase without some of the nodes of one type that holds too, whatever the estimate says."""
