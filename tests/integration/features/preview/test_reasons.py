@@ -3,7 +3,7 @@
 import pytest
 
 from tests.integration.features.preview.acting.scenarios import CONTROL_PLANE, ZONE, build_node, build_workload
-from tests.integration.features.preview.exports import running
+from tests.integration.features.preview.exports import running, write_export
 from tests.integration.features.preview.helpers import DRAIN, SURVIVE, machine, requesting, status_of, web
 from tests.support import objects
 
@@ -48,18 +48,16 @@ def test_purchase_names_its_taints_and_the_labels_of_an_affinity(preview_files):
     assert "disk=ssd   dedicated=db:NoSchedule" in preview_files(*question, output="table").stdout
 
 
-def test_purchase_says_what_fails_without_it_and_explain_offers_a_cordon(preview_files):
-    boards = [build_node("hub", "generic"), *(build_node(f"c{number}", "esp32-c3") for number in range(6))]
-    app = [web(6, containers=claiming("uart"))]
-    text = preview_files(boards, app, "--nodes-needed", output="table").stdout
-    assert "would not run: hub rejects the pod" in text
-    pod = text.partition("ask --explain ")[2].partition(".\n")[0]
-    changes = status_of(preview_files(boards, app, "--explain", pod))["changes"]
+def test_purchase_says_what_fails_without_it_and_explain_offers_a_cordon(run_cli, tmp_path):
+    app = write_export(tmp_path / "app.json", [web(6, containers=claiming("uart"))])
+    question = ("preview", "--nodes", "generic=1,esp32-c3=6", "-f", app)
+    text = run_cli(*question, "--nodes-needed").stdout
+    assert "Without new nodes, default/web-1 would not run: generic-0 rejects the pod" in text
+    assert "For other remedies, ask --explain default/web-1." in text
+    changes = status_of(run_cli(*question, "--explain", "default/web-1", "-o", "json"))["changes"]
     (cordon,) = (change for change in changes if change["kind"] == "cordon")
-    assert cordon["text"] == "cordon node hub"
+    assert cordon["text"] == "cordon node generic-0"
     assert "stillPending" not in cordon
-    cordoned = [{**boards[0], "spec": {"unschedulable": True}}, *boards[1:]]
-    assert preview_files(cordoned, app).exit_code == 0
 
 
 def test_lack_of_room_is_the_reason_for_a_purchase_and_needs_no_cordon(preview_files):

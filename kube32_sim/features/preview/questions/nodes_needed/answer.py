@@ -47,6 +47,7 @@ from kube32_sim.features.preview.questions.survive import (
 from kube32_sim.features.preview.results import Placement, PreviewError
 from kube32_sim.features.preview.warnings import Kind, Warnings
 from kube32_sim.scheduler.kestrel.translation.unsupported import find_pinned_node
+from kube32_sim.scheduler.kubernetes.algorithm import KubernetesAlgorithm
 
 
 class Need(NamedTuple):
@@ -198,7 +199,9 @@ def _list_templates(
     specs += (pod.get_object()["spec"] for pod in (cluster.store.list(PODS) if failures else ()))
     selecting = [orjson.dumps(specs)]
     fails_zones = failures is not None and failures.domain_type != NODE
-    templates = list_node_templates(cluster, selecting, in_every_zone=fails_zones)
+    # kube-scheduler spreads replicas over zones even if they do not ask for it, which decides what a lost node has had.
+    spreads = failures is not None and cluster.profile.scheduler == KubernetesAlgorithm.name
+    templates = list_node_templates(cluster, selecting, in_every_zone=fails_zones or spreads)
     # A node without a zone would seem to be the best buy, only because no failure of a zone takes it.
     return [template for template in templates if template.zone or not fails_zones]
 
