@@ -140,7 +140,7 @@ def _has_claims(firmware: Firmware) -> bool:
 
 
 def _runs_probes(firmware: Firmware) -> bool:
-    return firmware.traits.has_upstream_workloads
+    return firmware.board.runs_probes
 
 
 def _sets_host_names(firmware: Firmware) -> bool:
