@@ -105,7 +105,6 @@ _FIRST_RESOURCES: Mapping[GroupResource, ServedResource] = {
     INGRESSES: ServedResource(),
     NETWORK_POLICIES: ServedResource(),
 }
-PERSISTED_RESOURCES = frozenset(resource for resource, served in _FIRST_RESOURCES.items() if served.persisted)
 _WORKLOAD_RESOURCES: Mapping[GroupResource, ServedResource] = {
     PODS: _FIRST_RESOURCES[PODS]._replace(owners=(*_FIRST_RESOURCES[PODS].owners, "ReplicaSet", "StatefulSet")),
     CONTROLLER_REVISIONS: ServedResource(verbs=(*_READ_ONLY, "watch"), owners=("DaemonSet", "StatefulSet")),

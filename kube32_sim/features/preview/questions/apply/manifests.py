@@ -33,7 +33,7 @@ from kube32_sim.features.preview.source.described_nodes import complete_node, in
 from kube32_sim.features.preview.source.kinds import WORKLOAD_KINDS, get_kind_key, is_custom_group
 from kube32_sim.features.preview.warnings import Kind
 from kube32_sim.features.strict.ignored_fields import WarningRules
-from kube32_sim.features.strict.served import PERSISTED_RESOURCES, get_served_api
+from kube32_sim.features.strict.served import get_served_api
 from kube32_sim.features.strict.warnings import add_board_warning
 from kube32_sim.kubelet.node_types import NodeType
 from kube32_sim.kubelet.takeover.nodes import describe_conflicting_amount
@@ -235,7 +235,7 @@ class Applier:
         if deprecation := get_deprecation_warning(resource_type):
             self._received_warnings.append(deprecation)
         obj = self._decode(manifest, resource_type)
-        if cluster.traits.has_firmware and resource_type.group_resource in PERSISTED_RESOURCES:
+        if cluster.traits.has_firmware and resource_type.group_resource in served.persisted:
             # kubectl's copy of the manifest doubles the space that the object takes in a board's store.
             obj["metadata"]["annotations"] = {**get_annotations(obj), LAST_APPLIED: format_last_applied(obj)}
         # The Node is written with its kubelet's status below, so the server cannot give this warning itself.
