@@ -102,7 +102,7 @@ def _derive_usual_id(pod: JsonObject, status: JsonObject) -> str | None:
     """Return the ID of a container without a behavior, or None if the address shows that a real board may run it."""
     node = pod["spec"].get("nodeName", "")
     subnets = (addresses.compute_node_cidr_index(node, hashed=hashed) for hashed in (False, True))
-    if status.get("hostIP") not in map(addresses.format_node_ip, subnets):
+    if status.get("hostIP") not in [addresses.format_node_ip(subnet) for subnet in subnets]:
         return None
     container = status["containerStatuses"][0]
     restarts = container.get("restartCount") or 0
