@@ -92,9 +92,9 @@ def _build_effect_schemas() -> dict[str, JsonObject]:
         "The effect on a request: a delay, a failure, an outage or the disruption of a stream.",
         {
             "status": describe_integer(
-                "HTTP status to return: 401, 403, 409, 410, 429, 500, 502, 503 or 504. A 409 applies to creates only "
-                "if match.verbs names create, and is then a conflict over a ResourceQuota. A watch gets a 410 as an "
-                "ERROR event, after HTTP 200."
+                "HTTP status to return: 401, 403, 404, 409, 410, 429, 500, 502, 503 or 504. A 404 applies to requests "
+                "for one object, and does not delete it. A 409 applies to creates only if match.verbs names create, "
+                "and is then a conflict over a ResourceQuota. A watch gets a 410 as an ERROR event, after HTTP 200."
             ),
             "retryAfter": describe_integer(
                 "Retry-After header of a 429 or 503, in seconds. If unset, a 429 uses 1 and a 503 has no such header."

@@ -201,6 +201,8 @@ def _fail(effect: FaultEffect, context: RequestContext, store: Store) -> web.Res
     if code == 403:
         message = format_forbidden_message(context.user, build_attributes(context.info, context.query))
         raise errors.forbidden(resource_type.group, resource_type.plural, context.info.name, message)
+    if code == 404:
+        raise errors.not_found(resource_type.group, resource_type.plural, context.info.name)
     if code == 409 and context.info.verb == "create":
         raise _build_quota_conflict(store, context.info.namespace)
     if code == 409:

@@ -20,7 +20,8 @@ Verb = Literal["get", "list", "watch", "create", "update", "patch", "delete", "d
 VERBS = get_args(Verb)
 CONFLICT_VERBS = ("create", "update", "patch", "delete")
 EXPIRABLE_VERBS = ("list", "watch")
-STATUSES = (401, 403, 409, 410, 429, 500, 502, 503, 504)
+NAMED_VERBS = ("get", "create", "update", "patch", "delete")  # A create names an object only for a subresource.
+STATUSES = (401, 403, 404, 409, 410, 429, 500, 502, 503, 504)
 RETRY_AFTER_STATUSES = (429, 503)
 POST_WRITE_STATUSES = (500, 502, 503, 504)  # errors after which a client cannot know whether the write happened
 OUTAGE_STATUSES = (429, 500, 502, 503, 504)
@@ -146,6 +147,8 @@ class FaultEffect:
         """Return the request verbs that this effect can apply to."""
         if self.watch_fault is not None:
             return ("watch", "get") if self.watch_fault.applies_to_container_streams else ("watch",)
+        if self.status == 404:
+            return NAMED_VERBS
         if self.status == 409:
             return CONFLICT_VERBS
         if self.status == 410:
@@ -232,6 +235,8 @@ class Rule:
         """
         if verb not in self.effect.list_applicable_verbs():
             return False
+        if self.effect.status == 404 and verb == "create":
+            return "/" in resource
         if self.is_quota_conflict(verb):
             return verb in self.patterns.get("verb", ()) and "/" not in resource
         if self.effect.watch_fault is None or verb == "watch":

@@ -57,6 +57,24 @@ def test_api_fault_does_not_rearm_earlier_rules(kube32: Kube32, http: httpx.Clie
     assert [rule["hit"] for rule in kube32.get("faultscenario/cluster")["status"]["rules"]] == [1, 1]
 
 
+def test_404_says_that_an_object_is_gone(kube32: Kube32, http: httpx.Client) -> None:
+    kube32.create(named_pod("p"))
+    kube32.api_fault("delete", "pods", 404)
+    status = http.delete("/pods/p").json()
+    assert (status["code"], status["reason"]) == (404, "NotFound")
+    assert status["message"] == 'pods "p" not found'
+    assert http.delete("/pods/p").status_code == 200
+
+
+def test_404_applies_to_a_create_only_if_it_names_an_object(kube32: Kube32, http: httpx.Client) -> None:
+    with pytest.raises(ApiError, match="the possible verbs are: delete, get, patch, update"):
+        kube32.api_fault("create", "pods", 404)
+    kube32.create(named_pod("p"))
+    kube32.api_fault("create", "pods/eviction", 404)
+    eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "p"}}
+    assert http.post("/pods/p/eviction", json=eviction).json()["message"] == 'pods "p" not found'
+
+
 def test_create_conflicts_over_the_quota_and_stores_nothing(kube32: Kube32, http: httpx.Client) -> None:
     """In Kubernetes, a create fails with a conflict if concurrent requests update the same ResourceQuota."""
     http.post("/resourcequotas", json={"metadata": {"name": "team"}, "spec": {"hard": {"pods": "1000"}}})

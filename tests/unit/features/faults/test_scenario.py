@@ -40,7 +40,7 @@ def request(verb: str = "get", resource: str = "pods", **overrides: Any) -> Requ
     ("effect", "field", "message"),
     [
         ({}, "", "Required value: must specify `status`, `reset`, `latency`, `outage` or `watch`"),
-        ({"status": 418}, ".status", 'values: "401", "403", "409", "410", "429", "500", "502", "503", "504"'),
+        ({"status": 418}, ".status", 'values: "401", "403", "404", "409", "410", "429", "500", "502", "503", "504"'),
         ({"status": 503, "reset": True}, ".reset", "cannot be combined with `status`"),
         ({"status": 503, "watch": {"after": "1s"}}, ".watch", "cannot be combined with `status`"),
         ({"reset": True, "watch": {"after": "1s"}}, ".watch", "cannot be combined with `reset`"),
@@ -191,11 +191,14 @@ def test_rule_matches_only_within_time_window() -> None:
 @pytest.mark.parametrize("status", STATUSES)
 def test_status_applies_only_to_verbs_that_can_return_it(status: int) -> None:
     matched = {verb for verb in VERBS if parse_rule({"status": status}).matches(request(verb), 0.0)}
-    assert matched == {409: {"update", "patch", "delete"}, 410: set()}.get(status, set(VERBS))
+    named = {"get", "update", "patch", "delete"}
+    assert matched == {404: named, 409: {"update", "patch", "delete"}, 410: set()}.get(status, set(VERBS))
     matched_historical = {
         verb for verb in VERBS if parse_rule({"status": status}).matches(request(verb, reads_history=True), 0.0)
     }
-    assert matched_historical == {409: {"update", "patch", "delete"}, 410: {"list", "watch"}}.get(status, set(VERBS))
+    assert matched_historical == {404: named, 409: {"update", "patch", "delete"}, 410: {"list", "watch"}}.get(
+        status, set(VERBS)
+    )
 
 
 def test_conflict_applies_only_to_creates_that_a_quota_can_count() -> None:
