@@ -106,6 +106,8 @@ def _parse_json_value(text: str, start: int, line: int, limit_size: bool) -> tup
         value, end = _load_json_value(text, start)
         if not limit_size and end - start > _LARGE_EXPORT_BYTES:
             return Document(value, line), end
+        # Count before encoding, because orjson crashes the process if it cannot allocate a buffer for that.
+        jsontext.check_value_count(value, end - start)
         data = text[start:end].encode()
         may_have_duplicates = jsontext.may_have_duplicate_keys(data, jsontext.encode_within_limits(value))
         duplicates = field_validation.find_strict_errors(data, ()) if may_have_duplicates else ()

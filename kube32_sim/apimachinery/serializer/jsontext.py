@@ -69,9 +69,14 @@ def encode_within_limits(value: Any) -> bytes:
         encoded = orjson.dumps([[[[[[[[[[[[value]]]]]]]]]]]])[DEPTH_HEADROOM:-DEPTH_HEADROOM]
     except orjson.JSONEncodeError, RecursionError:
         raise TooDeepError(MAX_DEPTH_MSG) from None
-    if len(encoded) > 2 * MAX_VALUES and count_values(value) > MAX_VALUES:
-        raise JsonError(f"the document contains more than {MAX_VALUES} values")
+    check_value_count(value, len(encoded))
     return encoded
+
+
+def check_value_count(value: Any, text_size: int) -> None:
+    """Raise `JsonError` if a value, whose JSON has `text_size` characters, contains more than `MAX_VALUES` values."""
+    if text_size > 2 * MAX_VALUES and count_values(value) > MAX_VALUES:
+        raise JsonError(f"the document contains more than {MAX_VALUES} values")
 
 
 def count_values(value: Any) -> int:

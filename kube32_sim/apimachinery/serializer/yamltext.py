@@ -9,6 +9,7 @@ import marshal
 import math
 import re
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import cache
 from typing import Any, Literal, NamedTuple
@@ -45,6 +46,7 @@ MAX_DEPTH = 250
 # libyaml takes quadratic time in the number of `%TAG` directives, and holds the GIL meanwhile.
 _MAX_TAGS = 20
 _TAG_DIRECTIVE = re.compile(rb"(?:^|[\r\n]|\xc2\x85|\xe2\x80[\xa8\xa9])%TAG")
+_POSSIBLE_ANCHOR = re.compile(rb"&(?<![^\s\[{,]&)[\w-]")  # This is quick, but also matches inside strings.
 _UTF16_MARKS = (b"\xff\xfe", b"\xfe\xff")
 # Aliases may expand to this many nodes, plus ten for each node in the source.
 _MAX_ALIASED_NODES = 100_000
@@ -155,6 +157,21 @@ def loads(
     if is_cacheable and not state.anchors:  # Whether aliases are accepted depends on the caller's budget.
         _PARSED.add(cache_key, marshal.dumps((state.root, state.duplicate_keys)))
     return state.root, state.duplicate_keys
+
+
+def has_anchor(data: bytes) -> bool:
+    """Return whether YAML defines an anchor before its first error, which is left for `loads` to report."""
+    import yaml
+
+    depth = 0
+    with suppress(yaml.YAMLError, YamlError):
+        for event in _parse_events(data) if _POSSIBLE_ANCHOR.search(data) else ():
+            if getattr(event, "anchor", None):
+                return True
+            depth += isinstance(event, yaml.CollectionStartEvent) - isinstance(event, yaml.CollectionEndEvent)
+            if depth > MAX_DEPTH:
+                break
+    return False
 
 
 def dumps(value: Any, *, sort_keys: bool = False, allow_unicode: bool = False) -> str:

@@ -10,6 +10,7 @@ from typing import Any
 
 from kube32_sim.apimachinery.inputs.documents import offset_line_number, parse_documents
 from kube32_sim.apimachinery.inputs.text import MAX_FILE_BYTES, InputError
+from kube32_sim.apimachinery.serializer import yamltext
 from kube32_sim.features.snapshot.memory import check_estimate, check_headroom
 
 _BATCH_BYTES = 1 << 20
@@ -18,7 +19,6 @@ _ITEMS_KEY = re.compile(
     rb"|items:\r?\n(?=(?P<yaml_indent> *)- ))"
 )
 _YAML_ITEMS_END = re.compile(rb"\n(?!- |[ \r\n#])")
-_YAML_ANCHOR = re.compile(rb"&(?<=[\s\[{,]&)[\w-]")
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,6 +45,9 @@ class LargeList:
             yield from document.value["items"]
             lines_before += batch.count(b"\n")
 
+    def has_anchor(self) -> bool:
+        return not self.is_json and any(map(yamltext.has_anchor, self._split()))
+
     def _split(self) -> Iterator[bytes]:
         start = self.start
         while (end := self.data.find(self.separator, start + _BATCH_BYTES, self.end)) >= 0:
@@ -65,7 +68,7 @@ def extract_large_lists(data: bytes) -> tuple[bytes, dict[str, LargeList]]:
         searched = items.end
         if items.end - items.start <= MAX_FILE_BYTES:
             continue
-        if not items.is_json and _YAML_ANCHOR.search(data, items.start, items.end):
+        if items.has_anchor():
             continue  # An item may refer to one in another batch.
         placeholder = f"kube32-sim: the items at byte {items.start}"
         lists[placeholder] = items

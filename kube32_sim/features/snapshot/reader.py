@@ -34,6 +34,8 @@ _COUNT_PATTERN = re.compile(rb"\W*apiVersion\W+sim\.kube32\.io/\w+\W+kind\W+Snap
 """The start of a header as `snapshot save` writes it, in JSON or YAML, up to the number of objects."""
 _SIM_PROVIDER_ID = b'"providerID":"kube32-sim://'
 MAX_ERRORS = 20
+# Each object takes memory however small it is, and orjson crashes the process if an allocation fails.
+MAX_EXPORTED_OBJECTS = 1_000_000
 
 
 class SourceLocation(NamedTuple):
@@ -242,6 +244,8 @@ class _SnapshotParser:
             raise InputError("it has many items, but no `kind: List`; it may have been cut off")
 
     def _add_value(self, value: Any, source: SourceLocation) -> None:
+        if not self._headers and self._count_objects() + len(self.problems) >= MAX_EXPORTED_OBJECTS:
+            raise InputError(f"it has more than the limit of {MAX_EXPORTED_OBJECTS:,} objects")
         if not isinstance(value, dict):
             self.problems.append(f"{source}: expected an object")
             return

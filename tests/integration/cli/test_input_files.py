@@ -15,6 +15,7 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.inputs import documents
 from kube32_sim.apimachinery.inputs import text as text_input
 from kube32_sim.apimachinery.inputs.text import InputError, read_bytes
+from kube32_sim.apimachinery.serializer import jsontext
 from kube32_sim.apimachinery.serializer.field_validation import format_unknown_field
 from kube32_sim.apiserver.authentication.authenticator import read_tokens
 from kube32_sim.apiserver.endpoints.responses import build_warning_header
@@ -167,6 +168,25 @@ def test_export_above_the_limit_of_other_files_is_read_alike(tmp_path, monkeypat
         reader.read_snapshot([str(write(tmp_path / "cut.json", text[:-5]))])
 
 
+def test_manifest_with_too_many_values_is_refused_before_it_is_encoded(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(jsontext, "MAX_VALUES", 10)
+    monkeypatch.setattr(jsontext, "encode_within_limits", lambda _: pytest.fail("the value was encoded"))
+    (document,) = documents.parse_documents(json.dumps([{}] * 10))
+    assert document.error_message == "line 1: the document contains more than 10 values"
+
+
+def test_export_is_refused_by_its_number_of_objects(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(reader, "MAX_EXPORTED_OBJECTS", 10)
+
+    def read(count: int) -> list[bytes]:
+        text = json.dumps({"apiVersion": "v1", "kind": "List", "items": [{}] * count})
+        return reader.read_snapshot([str(write(tmp_path / "list.json", text))]).lines
+
+    assert len(read(10)) == 10
+    with pytest.raises(CommandError, match="more than the limit of 10 objects"):
+        read(11)
+
+
 def test_reading_stops_after_too_many_invalid_documents(tmp_path: Path) -> None:
     with pytest.raises(ManifestError, match=r"document 1002: not read, because there are too many errors$"):
         read_manifests([str(write(tmp_path / "log.json", "[]\n" * 2000))])
@@ -185,7 +205,7 @@ def preview_within_3_gb(*arguments: object) -> subprocess.CompletedProcess[str]:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("item", ["[[[[[[[[[[]]]]]]]]]],", '{"":{"":{"":{}}}},'])
+@pytest.mark.parametrize("item", ["[[[[[[[[[[]]]]]]]]]],", '{"":{"":{"":{}}}},', "{},"])
 def test_densest_manifest_below_the_limit_is_refused_within_3_gb(tmp_path: Path, item: str) -> None:
     text = f"[{item * (text_input.MAX_FILE_BYTES // len(item) - 1)}0]"
     result = preview_within_3_gb("--nodes", 2, "-f", write(tmp_path / "dense.json", text))

@@ -14,7 +14,7 @@ from kube32_sim.features.snapshot import large_lists, memory
 from kube32_sim.features.snapshot.reader import read_snapshot
 from kube32_sim.options import CommandError
 
-DATA = {"script": "items:\n- a && b\n\n", "owner": "\U0001f680"}
+DATA = {"script": "items:\n- a && b\n\n", "html": "a &amp; b", "owner": "\U0001f680"}
 ITEMS = [
     {"apiVersion": "v1", "data": dict(DATA), "kind": "ConfigMap", "metadata": {"name": f"c{n}", "finalizers": ["a"]}}
     for n in range(100)
