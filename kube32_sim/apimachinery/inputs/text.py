@@ -24,19 +24,19 @@ def read_text(file: str | Path, *, may_time_out: bool = False) -> str:
     return decode_text(read_bytes(file, may_time_out=may_time_out))
 
 
-def read_bytes(file: str | Path, *, may_time_out: bool = False) -> bytes:
-    """Read a file of at most `MAX_FILE_BYTES`. Raise InputError on failure.
+def read_bytes(file: str | Path, *, may_time_out: bool = False, max_bytes: int = MAX_FILE_BYTES) -> bytes:
+    """Read a file of at most `max_bytes`. Raise InputError on failure.
 
     Args:
         file: A path, which may start with `~`. The string `-` means standard input.
         may_time_out: Give up on a pipe that sends nothing, instead of waiting for a slow command such as `helm`.
     """
-    check_file_size(file)
+    check_file_size(file, max_bytes)
     if may_time_out and file != STDIN and sys.platform != "win32":
         with _convert_os_errors():
-            return b"".join(limit_size(read_chunks_with_timeout(os.path.expanduser(file))))
+            return b"".join(limit_size(read_chunks_with_timeout(os.path.expanduser(file)), max_bytes))
     with open_input(file) as stream:
-        return b"".join(limit_size(read_chunks(stream)))
+        return b"".join(limit_size(read_chunks(stream), max_bytes))
 
 
 @contextmanager

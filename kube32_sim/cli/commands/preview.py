@@ -8,14 +8,16 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from typing import Any
 
-from kube32_sim.apimachinery.inputs.text import InputError, read_text
+from kube32_sim.apimachinery.inputs.text import InputError, decode_text, read_bytes
 from kube32_sim.apimachinery.output.terminal import print_stderr
 from kube32_sim.apimachinery.serializer import yamltext
 from kube32_sim.cli.commands.output import write_stdout
 from kube32_sim.cli.progress import show_progress_bar
 from kube32_sim.features.preview.results import PreviewError
+from kube32_sim.features.snapshot.memory import check_estimate
 from kube32_sim.options import OptionError
 
+MAX_OPERATIONS_BYTES = 512 << 20  # Unlike manifests, the operations of one run cannot be split into several files.
 MAX_INT_DIGITS = 100_000  # in an operations file; parsing an integer takes quadratic time
 ALLOCATIONS_PER_COLLECTION = 50_000
 
@@ -154,7 +156,7 @@ def read_operations(path: str) -> list[Any]:
     """Read a JSON list from a file, or from standard input if `path` is `-`."""
     sys.set_int_max_str_digits(MAX_INT_DIGITS)
     try:
-        operations = json.loads(read_text(path))
+        operations = json.loads(_read_operations_text(path))
     except InputError as error:
         raise PreviewError(f"cannot read {path}: {error}") from None
     except RecursionError:
@@ -167,6 +169,12 @@ def read_operations(path: str) -> list[Any]:
     if not isinstance(operations, list):
         raise PreviewError(f'{path}: must be a JSON list of operations, such as [["pending"]]')
     return operations
+
+
+def _read_operations_text(path: str) -> str:
+    data = read_bytes(path, max_bytes=MAX_OPERATIONS_BYTES)
+    check_estimate(data, "use bulk_nodes and bulk_submit for many nodes and pods")
+    return decode_text(data)
 
 
 def run_preview(parsed: argparse.Namespace) -> int:

@@ -10,22 +10,20 @@ _MEMORY_BY_TOKEN = {b"{": 200, b"[": 100, b":\n": 200, b"- ": 100, b",": 40, b":
 _TEXT_COPIES = 5  # of all but the indentation, while a file is decoded, parsed and encoded again
 _MAX_GROWTH = 64  # bytes of memory for each byte of the densest JSON
 _HEADROOM_INTERVAL_BYTES = 1 << 20
+_EXPORT_ADVICE = "save a snapshot instead, or keep the whole export as it was printed, in JSON or YAML"
 
 
-def check_estimate(data: bytes) -> None:
+def check_estimate(data: bytes, advice: str = _EXPORT_ADVICE) -> None:
     """Raise InputError if parsing all of the text at once would need too much memory.
 
     A limit on bytes cannot do this: kubectl's indented JSON takes three times its size once parsed, and dense JSON
     sixty times.
     """
-    if len(data) * _MAX_GROWTH <= MAX_PARSING_MEMORY:
-        return
     memory = sum(size * data.count(token) for token, size in _MEMORY_BY_TOKEN.items())
     memory += len(data) + _TEXT_COPIES * (len(data) - data.count(b" "))
     if memory > MAX_PARSING_MEMORY:
         raise InputError(
-            f"its objects would need more than the limit of {MAX_PARSING_MEMORY >> 20} MiB of memory; "
-            "save a snapshot instead, or keep the whole export as it was printed, in JSON or YAML"
+            f"its objects would need more than the limit of {MAX_PARSING_MEMORY >> 20} MiB of memory; {advice}"
         )
 
 

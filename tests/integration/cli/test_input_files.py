@@ -187,6 +187,18 @@ def test_export_is_refused_by_its_number_of_objects(tmp_path: Path, monkeypatch:
         read(11)
 
 
+def test_operations_may_be_larger_than_a_manifest(tmp_path: Path, run_cli: RunCommand) -> None:
+    file = write(tmp_path / "replay.json", '[["pending"]]' + " " * text_input.MAX_FILE_BYTES)
+    assert run_cli("preview", "--operations", file).stdout == "[[]]\n"
+
+
+def test_operations_are_refused_by_their_memory(tmp_path, run_cli: RunCommand, monkeypatch) -> None:
+    monkeypatch.setattr(memory, "MAX_PARSING_MEMORY", 1 << 20)
+    result = run_cli("preview", "--operations", write(tmp_path / "dense.json", json.dumps([{}] * 10_000)))
+    assert result.exit_code == 1
+    assert "more than the limit of 1 MiB of memory; use bulk_nodes" in result.stderr
+
+
 def test_reading_stops_after_too_many_invalid_documents(tmp_path: Path) -> None:
     with pytest.raises(ManifestError, match=r"document 1002: not read, because there are too many errors$"):
         read_manifests([str(write(tmp_path / "log.json", "[]\n" * 2000))])
