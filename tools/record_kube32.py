@@ -5,6 +5,7 @@ that has nothing but loopback, so this tool needs Linux with user namespaces.
 """
 
 import argparse
+import logging
 import os
 import secrets
 import sys
@@ -80,6 +81,7 @@ def update_recording(build_server: BuildServer, firmware: str, names: list[str])
 
 def compare_random_decisions(build_server: BuildServer, firmware: str, count: int) -> None:
     """Compare at least `count` scheduling decisions in clusters that no recording has."""
+    logging.getLogger("kube32_sim.warnings").disabled = True  # Many random pods fit no board, and get a warning.
     first_seed = secrets.randbelow(10**9)
     seeds = range(first_seed, first_seed + -(-count // DECISIONS_PER_CLUSTER))
     has_constraints = get_firmware(firmware).scheduling.honors_constraints

@@ -2,6 +2,7 @@
 
 from typing import Any
 
+from kube32_sim.apimachinery.types import JsonObject
 from tests.conformance.kube32.objects import (
     DEPLOYMENTS,
     NODES,
@@ -15,8 +16,8 @@ from tests.conformance.kube32.objects import (
     workload,
 )
 from tests.conformance.kube32.scenario import scenario
-from tests.conformance.kube32.server import Server
-from tests.conformance.kube32.workloads import Workload
+from tests.conformance.kube32.server import Server, Setup
+from tests.conformance.kube32.workloads import Workload, describe_pod
 
 
 def create_deployment(server: Server, name: str = "web", **spec: Any) -> Workload:
@@ -63,6 +64,30 @@ def scaling(server: Server) -> None:
     server.note("generation after an annotation", server.get(web.path)["metadata.generation"])
     create_deployment(server, "unset").note("without replicas")
     create_deployment(server, "zero", replicas=0).note("no replicas")
+
+
+@scenario()
+def outdated_surplus(server: Server) -> None:
+    server.create(NODES, node())
+    web = create_deployment(server, replicas=2)
+    metadata = web.list_pods()[0]["metadata"]
+    labels = metadata["labels"] | {"pod-template-hash": "outdated"}
+    # By its name alone, this pod would be the last to go.
+    server.create(PODS, pod("first", metadata={"labels": labels, "ownerReferences": metadata["ownerReferences"]}))
+    server.note("which pods go, if the first is outdated", [is_terminating(each) for each in web.list_pods()])
+
+
+@scenario(Setup(reconcile_interval=None))
+def default_pace(server: Server) -> None:
+    server.create(NODES, node())
+    web = create_deployment(server, replicas=5)
+    server.wait_for(lambda: len(server.list_pods("web")) == 5)
+    web.change_template("v2")
+
+    def are_all_replaced(found: dict[str, JsonObject]) -> bool:
+        return [describe_pod(each) for each in found.values()].count("a Pending v2") == 5
+
+    server.note_times({"five pods are replaced": are_all_replaced}, since=server.now(), until=30, step=5)
 
 
 @scenario()
