@@ -90,6 +90,16 @@ def build_cluster(manifests: Sequence[JsonObject]) -> list[JsonObject]:
     return objects
 
 
+def build_device_with_driver() -> tuple[JsonObject, JsonObject]:
+    """Return the Device `t` and its running pod."""
+    device = store(build_manifest("Device", "t", {"driver": "chip-temp", "nodeName": "n", "activation": "Always"}))
+    container = {"name": "driver", "image": "wasm://embedded/driver-chip-temp", "ports": [{"containerPort": 7000}]}
+    metadata = {"labels": {}, "annotations": {"kube32.io/device-hash": "0123456789abcdef"}}
+    return device, build_running_pod(
+        "t-driver", {"metadata": metadata, "spec": {"containers": [container]}}, {}, device
+    )
+
+
 @contextmanager
 def serve_objects(objects: Sequence[JsonObject]) -> Iterator[str]:
     """Serve lists of the objects, with discovery and `MODULE`, and yield the URL."""

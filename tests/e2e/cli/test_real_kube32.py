@@ -9,6 +9,8 @@ from tests.support.real_kube32 import (
     HELD_MODULE,
     NAMED_MODULE,
     build_cluster,
+    build_device_with_driver,
+    build_manifest,
     build_workload,
     serve_objects,
 )
@@ -42,6 +44,13 @@ def test_preview_of_a_changed_template_replaces_its_pod(preview):
     changed = build_workload("Deployment", "web")
     changed["spec"]["template"]["spec"]["containers"][0]["env"] = [{"name": "A", "value": "b"}]
     assert "Deployment/web: 0 kept, 1 placed, 1 deleted" in preview(build_cluster(WORKLOADS), [changed]).stdout
+
+
+def test_preview_of_an_unchanged_device_keeps_its_driver(preview):
+    device, pod = build_device_with_driver()
+    result = preview([*build_cluster([]), device, pod], [build_manifest("Device", "t", device["spec"])])
+    assert result.exit_code == 0, result.stderr
+    assert "t-driver" not in result.stdout
 
 
 def test_preview_leaves_out_a_workload_that_only_kube32_would_store(preview):

@@ -59,6 +59,7 @@ from kube32_sim.features.preview.source.references import (
 )
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Kind
+from kube32_sim.features.snapshot.foreign_workloads import adopt_driver_pod, with_job_selector
 from kube32_sim.features.snapshot.invariants import check_invariants
 from kube32_sim.options import Traits
 from kube32_sim.scheduler.cache import SchedulerCache
@@ -230,14 +231,8 @@ class StateLoader:
             return
         if kind == "Namespace" and not self._state.server_profile:
             obj = translate_project_selector(obj)
-        # The API server generates a selector for every Job, so only a handwritten one lacks it. Add an equivalent.
-        if kind == "Job" and get_nested(obj, "spec.template") and "selector" not in obj["spec"]:
-            selector = {"matchLabels": {"job-name": get_name(obj)}}
-            template = obj["spec"]["template"]
-            labels = (get_nested(template, "metadata.labels") or {}) | selector["matchLabels"]
-            metadata = {**template.get("metadata", {}), "labels": labels}
-            spec = {**obj["spec"], "manualSelector": True, "selector": selector}
-            obj = {**obj, "spec": {**spec, "template": {**template, "metadata": metadata}}}
+        if kind == "Job":
+            obj = with_job_selector(obj)
         obj = conversion.to_storage_version(resource_type, obj)
         if errors := self._check_invariants(obj, resource_type):
             self._warn_about_ignored(obj, f"{kind}/{get_name(obj)}: {errors[0]}")
@@ -320,6 +315,8 @@ class StateLoader:
         driver = self._objects["Pod"].get((namespace, f"{name}-driver"))
         if driver is None or is_terminating(driver):
             return
+        if not self._state.server_profile:
+            adopt_driver_pod(driver, device)
         # Clients may keep reading the Device through the API, and the copy does not get their requests.
         device["status"]["lastUsedAt"] = _DISTANT_FUTURE
         if is_finished(driver) and ("Device", namespace, name) not in self._declared:

@@ -7,7 +7,6 @@ template hashes differently.
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from copy import deepcopy
-from typing import Any
 
 from kube32_controllers.common.util.pod_control import compute_template_hash
 from kube32_controllers.kube32.daemonset import compute_revision_hash
@@ -24,6 +23,7 @@ from kube32_sim.features.preview.cluster_copy.injection import Sample
 from kube32_sim.features.preview.results import Workload
 from kube32_sim.features.preview.source.kinds import WORKLOAD_KINDS
 from kube32_sim.features.preview.warnings import Kind, Warnings
+from kube32_sim.features.snapshot.foreign_workloads import has_current_template, matches_template, replace_controller
 
 # This takes the place of the template hash for pods that come from an earlier, unknown version of their template.
 OUTDATED = "outdated"
@@ -115,7 +115,7 @@ def _reconstruct(planned: JsonObject, pods: Sequence[JsonObject]) -> JsonObject:
     spec = workload["spec"]
     if "replicas" in spec:
         spec["replicas"] = sum(map(is_active, pods))
-    if not _matches_template(pods[0], workload) and workload["kind"] != "Job":
+    if not matches_template(pods[0], workload) and workload["kind"] != "Job":
         spec["template"] = _derive_template(pods[0], workload)
     namespace, name = get_namespace_and_name(workload)
     uid = f"assumed-{workload['kind']}-{namespace}-{name}"
@@ -228,32 +228,8 @@ def _is_current(objects: Objects, workload: JsonObject, pod: JsonObject) -> bool
     replica_set = objects["ReplicaSet"].get((get_namespace_and_name(pod)[0], reference.get("name", "")))
     if replica_set is not None and reference.get("kind") == "ReplicaSet":
         return strip_hash_label(replica_set["spec"]["template"]) == strip_hash_label(template)
-    status = workload.get("status") or {}
-    if status.get("observedGeneration") == workload["metadata"].get("generation"):
-        if "updateRevision" in status:
-            return bool(get_labels(pod).get(REVISION_LABEL) == status["updateRevision"])
-        updated = status.get("updatedReplicas") or status.get("updatedNumberScheduled")
-        if updated and updated == status.get("replicas", status.get("currentNumberScheduled")):
-            return True
     was_derived = get_nested(template, "metadata.annotations") == {"sim.kube32.io/template": OUTDATED}
-    return was_derived or _matches_template(pod, workload)
-
-
-def _matches_template(pod: JsonObject, workload: JsonObject) -> bool:
-    template = workload["spec"]["template"]
-    # A DaemonSet's controller rewrites the affinity and tolerations of each pod, so do not compare them.
-    if workload["kind"] == "DaemonSet":
-        template = {**template, "spec": {**template["spec"], "affinity": {}, "tolerations": []}}
-    return _is_superset(pod, template)
-
-
-def _is_superset(actual: Any, wanted: Any) -> bool:
-    """Return whether `actual` equals `wanted` except for additions, such as those that admission makes."""
-    if isinstance(wanted, dict):
-        return all(_is_superset((actual or {}).get(key), value) for key, value in wanted.items())
-    if isinstance(wanted, list) and all(isinstance(item, dict) for item in wanted):
-        return all(any(_is_superset(other, item) for other in actual or ()) for item in wanted)
-    return bool(actual == wanted)
+    return was_derived or has_current_template(pod, workload)
 
 
 def _set_label(pod: JsonObject, label: str, value: str) -> None:
@@ -261,9 +237,5 @@ def _set_label(pod: JsonObject, label: str, value: str) -> None:
 
 
 def _set_controller(obj: JsonObject, owner: JsonObject) -> None:
-    uid = owner["metadata"]["uid"]
-    old = get_controller_of(obj)
-    if old is None or old.get("uid") != uid:
-        others = [reference for reference in obj["metadata"].get("ownerReferences") or () if reference is not old]
-        reference = {"apiVersion": owner["apiVersion"], "kind": owner["kind"], "name": get_name(owner), "uid": uid}
-        obj["metadata"]["ownerReferences"] = [{**reference, "controller": True, "blockOwnerDeletion": True}, *others]
+    if get_nested(get_controller_of(obj), "uid") != owner["metadata"]["uid"]:
+        replace_controller(obj, owner)

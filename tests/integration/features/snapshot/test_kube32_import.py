@@ -8,6 +8,7 @@ from kube32_sim.client import PODS, Resource
 from kube32_sim.cluster.engine import Engine
 from tests.support.real_kube32 import (
     build_cluster,
+    build_device_with_driver,
     build_manifest,
     build_node,
     build_running_pod,
@@ -69,12 +70,8 @@ async def test_revision_without_defaults_still_describes_its_daemon_set():
 
 
 async def test_driver_pod_stays_until_its_device_changes():
-    device = store(build_manifest("Device", "t", {"driver": "chip-temp", "nodeName": "n", "activation": "Always"}))
-    container = {"name": "driver", "image": "wasm://embedded/driver-chip-temp", "ports": [{"containerPort": 7000}]}
-    metadata = {"labels": {}, "annotations": {"kube32.io/device-hash": "0123456789abcdef"}}
-    pod = build_running_pod("t-driver", {"metadata": metadata, "spec": {"containers": [container]}}, {}, device)
     async with Engine(nodes=0, clock="virtual", firmware="0.1") as cluster:
-        await load_objects(cluster, [build_node(), device, pod])
+        await load_objects(cluster, [build_node(), *build_device_with_driver()])
         await cluster.advance("1m")
         assert (await cluster.client.get(PODS, "default", "t-driver"))["metadata"]["uid"] == "uid-Pod-t-driver"
         await cluster.client.patch(
