@@ -4,6 +4,12 @@ from dataclasses import dataclass, field, replace
 
 from kube32_sim.options.board import BASELINE_BOARDS, BOARDS_0_1, BOARDS_0_2, BoardRules
 from kube32_sim.options.board_api import RELEASE_0_2_API, BoardApi
+from kube32_sim.options.embedded_modules import (
+    BASELINE_MODULES,
+    RELEASE_0_1_MODULES,
+    RELEASE_0_2_MODULES,
+    EmbeddedModules,
+)
 from kube32_sim.options.scheduling import BASELINE_SCHEDULING, RELEASE_0_2_SCHEDULING, SchedulingRules
 from kube32_sim.options.traits import KUBE32_TRAITS, Traits
 from kube32_sim.options.workloads import WorkloadRules
@@ -19,6 +25,7 @@ class Firmware:
         traits: What its control plane has.
         scheduling: What its scheduler considers.
         api: What its API server offers.
+        modules: Its embedded Wasm modules, by name.
         default_memory: What the scheduler counts for a pod that declares no memory.
         grace_period: The seconds that a deleted pod gets by default, or None if its spec decides.
         max_pods: The number of unfinished pods that a board accepts, or None if there is no limit.
@@ -32,6 +39,7 @@ class Firmware:
 
     name: str
     version: str
+    modules: EmbeddedModules
     default_memory: int
     traits: Traits = KUBE32_TRAITS
     scheduling: SchedulingRules = BASELINE_SCHEDULING
@@ -45,12 +53,13 @@ class Firmware:
     board: BoardRules = BASELINE_BOARDS
 
 
-BASELINE = Firmware("baseline", version="0.0.0", default_memory=16 * 1024)
+BASELINE = Firmware("baseline", version="0.0.0", modules=BASELINE_MODULES, default_memory=16 * 1024)
 """kube32 before its first release. This is the default, and the firmware of files that do not name one."""
 
 RELEASE_0_1 = Firmware(
     "0.1",
     version="0.1.0",
+    modules=RELEASE_0_1_MODULES,
     default_memory=64 * 1024,
     max_pods=64,
     has_constant_memory=True,
@@ -67,6 +76,7 @@ RELEASE_0_2 = replace(
     board=BOARDS_0_2,
     api=RELEASE_0_2_API,
     scheduling=RELEASE_0_2_SCHEDULING,
+    modules=RELEASE_0_2_MODULES,
     grace_period=None,
     traits=replace(
         KUBE32_TRAITS,

@@ -72,14 +72,21 @@ def read_overhead(spec: JsonObject) -> int:
     return parse_amount((spec.get("overhead") or {}).get("memory"))
 
 
+def compute_stack_size(container: JsonObject, annotations: Mapping[str, str], needed: int | None = None) -> int:
+    """Return the bytes of a container's stack. Its default shrinks to what the module needs, if that is known."""
+    requested = parse_amount(annotations.get(WASM_STACK))
+    if 512 <= requested <= 64 * 1024:
+        return requested
+    default = 16 * 1024 if max(read_linear_memory([container])) > WASM_PAGE else 4 * 1024
+    return default if needed is None else min(default, needed)
+
+
 def estimate_module_overhead(size: int, container: JsonObject, annotations: Mapping[str, str]) -> int:
     """Return the bytes that a container takes beyond its linear memory, if it loads a module of `size` bytes.
 
     The figures are from `set_pod_overhead` in kube32 0.1.0's `src/runtime/wasm_runtime.cpp`.
     """
-    stack = parse_amount(annotations.get(WASM_STACK))
-    if not 512 <= stack <= 64 * 1024:
-        stack = 16 * 1024 if max(read_linear_memory([container])) > WASM_PAGE else 4 * 1024
+    stack = compute_stack_size(container, annotations)
     code = 4 * (size * 39 // 50)  # A byte of a module compiles to 0.78 words.
     code_headers = _CODE_PAGE_HEADER * (code // _CODE_PAGE + 1)
     module_copy = size + -size % _ALLOCATION_UNIT + _ALLOCATION_UNIT

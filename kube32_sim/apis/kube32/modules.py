@@ -4,20 +4,17 @@ The facts are from kube32's `images/` directory, `docs/architecture/wasm-runtime
 """
 
 import re
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from difflib import get_close_matches
+from math import ceil
 from typing import Literal, NamedTuple
 
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.kube32 import WASM_BASE64, WASM_SHA256, is_sha256
+from kube32_sim.apis.kube32.memory import read_linear_memory
 from kube32_sim.apis.kube32.wasm import WasmError, read_interface
 
-_EMBEDDED_MODULES = """
-    driver-bme688 driver-button driver-chip-temp driver-miniscale driver-mosaico-camera driver-mosaico-interact
-    driver-rfid driver-switch echo i2cscan irremote mosaico-verify rfid room-monitor tessera-api tessera-core
-    tessera-db tessera-hud tessera-web webhook
-"""
 _HOST_FUNCTIONS = """
     esp32_adc_read esp32_chip_temp_read esp32_delay_ms esp32_get_time_us esp32_gpio_read esp32_gpio_set_mode
     esp32_gpio_write esp32_i2c_read esp32_i2c_write esp32_rmt_receive esp32_rmt_send esp32_uart_read
@@ -33,23 +30,18 @@ _HOST_FUNCTIONS = """
     k32_swiglu_f32 k32_time_ms k32_tone k32_touch_read k32_unix_time_ms k32_vecmat_f32_i8 kube32_channel_close
     kube32_channel_open kube32_channel_recv kube32_channel_send
 """
-EMBEDDED_MODULES = tuple(_EMBEDDED_MODULES.split())
 HOST_FUNCTIONS = frozenset(f"env.{name}" for name in _HOST_FUNCTIONS.split())
 UNRELEASED_FUNCTIONS = (
     *("k32_display_blit", "k32_display_blit_pal", "k32_display_info", "k32_led_set", "k32_need"),
     *("k32_raster_columns", "k32_raster_spans", "k32_touch_read"),
 )
 """The host functions that kube32's changelog lists as added after 0.1.0."""
-CALLBACK_MODULES = (
-    *("echo", "irremote", "rfid", "room-monitor", "webhook"),
-    *(name for name in EMBEDDED_MODULES if name.startswith("driver-")),
-)
-"""The embedded modules that are known to have no entry point."""
 ENTRY_POINTS = ("_start", "app_main", "main")
 CALLBACKS = ("k32_handle", "k32_init", "k32_tick", "k32_event")
 MAX_CARD_IMAGE_BYTES = 256 << 10
 MAX_CARD_IMAGE_BYTES_WITH_PSRAM = 2 << 20
 
+_NEEDS_PSRAM = "the module has an entry point, which runs only on a board with PSRAM"
 _CARD_REFERENCE = re.compile(r"(?:wasm://)?sd/([\w-][\w.-]{0,47})(?::([\w-][\w.-]{0,23}))?", re.ASCII)
 
 
@@ -60,19 +52,22 @@ class ModuleSource(NamedTuple):
     name: str
 
 
-def find_module_source(pod: JsonObject) -> ModuleSource:
-    """Return the source of the first container's module. `pod` can also be a pod template."""
-    return find_image_source(get_image(pod), get_annotations(pod))
+def find_module_source(pod: JsonObject, embedded: Collection[str]) -> ModuleSource:
+    """Return the source of the first container's module. `pod` can also be a pod template.
+
+    `embedded` has the names of the firmware's own modules.
+    """
+    return find_image_source(get_image(pod), get_annotations(pod), embedded)
 
 
-def find_image_source(image: str, annotations: Mapping[str, str]) -> ModuleSource:
+def find_image_source(image: str, annotations: Mapping[str, str], embedded: Collection[str]) -> ModuleSource:
     """Return the source of a container's module, given its image and its pod's annotations."""
     if match := _CARD_REFERENCE.fullmatch(image):
         stem = "-".join(filter(None, match.groups()))
         return ModuleSource("card", f"images/{stem}.wasm")
     # Whatever its scheme and registry, a reference matches an embedded module by its last path component.
     name = re.split("[:@]", image.rpartition("/")[2], maxsplit=1)[0]
-    if name in EMBEDDED_MODULES:
+    if name in embedded:
         return ModuleSource("embedded", name)
     digest = annotations.get(WASM_SHA256, "")
     return ModuleSource("inline", digest) if is_sha256(digest) else ModuleSource("missing", name)
@@ -83,15 +78,15 @@ def get_image(pod: JsonObject) -> str:
     return str(pod["spec"]["containers"][0].get("image", ""))
 
 
-def explain_missing_module(image: str, source: ModuleSource) -> str:
-    """Return the message for an image whose source has no module."""
+def explain_missing_module(image: str, source: ModuleSource, embedded: Collection[str] = ()) -> str:
+    """Return the message for an image whose source has no module. It may suggest one of the `embedded` modules."""
     if source.kind == "card":
         reason = f"{source.name} is not on the node's card; upload it with kube32's push command"
     elif source.kind == "inline":
         reason = f"{WASM_SHA256} names no stored module; set {WASM_BASE64}"
     elif not image.startswith("wasm://"):
         reason = f"boards cannot pull from a registry; use a wasm:// image or the annotation {WASM_BASE64}"
-    elif similar := get_close_matches(source.name[:80], EMBEDDED_MODULES, n=1):
+    elif similar := get_close_matches(source.name[:80], embedded, n=1):
         reason = f"the firmware has no module of that name; did you mean wasm://embedded/{similar[0]}?"
     else:
         reason = f"the firmware has no module of that name; use wasm://embedded/echo or the annotation {WASM_BASE64}"
@@ -126,5 +121,14 @@ def find_load_error(module: bytes, *, has_psram: bool) -> str:
     if "k32_alloc" not in exports and not exports.isdisjoint(("k32_handle", "k32_event")):
         return "the module must export k32_alloc to receive requests or events"
     if not has_psram and not exports.isdisjoint(ENTRY_POINTS):
-        return "the module has an entry point, which runs only on a board with PSRAM"
+        return _NEEDS_PSRAM
     return ""
+
+
+def find_embedded_error(pod: JsonObject, *, least_memory: int, has_entry_point: bool, has_psram: bool) -> str:
+    """Return why a board cannot start a pod's embedded module, or ""."""
+    memory = max(read_linear_memory(pod["spec"]["containers"]))
+    if memory < least_memory:
+        kibibytes = ceil(least_memory / 1024)
+        return f"the module does not fit in {memory} bytes; give the container at least {kibibytes}Ki of memory"
+    return _NEEDS_PSRAM if has_entry_point and not has_psram else ""

@@ -64,7 +64,7 @@ class PodWarningHook(KindHook):
                 return
             pod = {"metadata": {}, **template, "spec": dict(template["spec"])}
             if self._firmware.sets_overhead:
-                set_overhead(pod)
+                set_overhead(pod, self._firmware.modules)
             write.warnings += self._check_pod(pod, write)
 
     def _check_pod(self, pod: JsonObject, write: Write) -> Iterator[str]:
@@ -143,23 +143,36 @@ class PodWarningHook(KindHook):
 
     def _check_module(self, pod: JsonObject, write: Write) -> str:
         image = modules.get_image(pod)
-        source = modules.find_module_source(pod)
+        source = modules.find_module_source(pod, self._firmware.modules)
         if source.kind == "card":
             problems = (self._check_card(image, source, node) for node in self._list_eligible_boards(pod["spec"]))
             return next(filter(None, problems), "")
-        if source.kind == "inline":
-            module = write.modules.get(source.name) or self._blobs.read(source.name)
-            if not module:
-                return ""  # The warning about the digest annotation covers this.
-            boards = self._list_eligible_boards(pod["spec"])
-            has_psram = not boards or any(_has_resource(node, PSRAM) for node in boards)
-            error = modules.find_load_error(module, has_psram=has_psram)
+        if source.kind != "missing":
+            error = self._find_start_error(pod, source, write)
             return f"a board fails this pod with {self._describe_failure('StartError', error)}" if error else ""
         # Container images are the usual placeholders in tests, so only `why` mentions that boards cannot pull them.
-        if source.kind == "embedded" or not image.startswith("wasm://") or WASM_SHA256 in get_annotations(pod):
+        if not image.startswith("wasm://") or WASM_SHA256 in get_annotations(pod):
             return ""
-        error = modules.explain_missing_module(image, source)
+        error = modules.explain_missing_module(image, source, self._firmware.modules)
         return f"a board fails this pod with {self._describe_failure('ErrImagePull', error)}"
+
+    def _find_start_error(self, pod: JsonObject, source: modules.ModuleSource, write: Write) -> str:
+        """Return why no eligible board can start an embedded or inline module, or ""."""
+        if source.kind == "embedded":
+            embedded = self._firmware.modules[source.name]
+            # Most pods come here, so look at the boards only if they matter.
+            has_psram = not embedded.has_entry_point or self._may_have_psram(pod["spec"])
+            return modules.find_embedded_error(
+                pod, least_memory=embedded.least_memory, has_entry_point=embedded.has_entry_point, has_psram=has_psram
+            )
+        module = write.modules.get(source.name) or self._blobs.read(source.name)
+        if not module:
+            return ""  # The warning about the digest annotation covers this.
+        return modules.find_load_error(module, has_psram=self._may_have_psram(pod["spec"]))
+
+    def _may_have_psram(self, spec: JsonObject) -> bool:
+        boards = self._list_eligible_boards(spec)
+        return not boards or any(_has_resource(node, PSRAM) for node in boards)
 
     def _describe_failure(self, reason: str, error: str) -> str:
         """Describe how a module fails. Without strict mode, the pod runs here, which the warning must not deny."""
@@ -193,8 +206,8 @@ class PodWarningHook(KindHook):
 
     def _check_interface(self, pod: JsonObject, write: Write) -> Iterator[str]:
         """Yield warnings about a module that imports unreleased functions, or that cannot complete its Job."""
-        source = modules.find_module_source(pod)
-        lacks_entry_point = source.kind == "embedded" and source.name in modules.CALLBACK_MODULES
+        source = modules.find_module_source(pod, self._firmware.modules)
+        lacks_entry_point = source.kind == "embedded" and not self._firmware.modules[source.name].has_entry_point
         imports: set[str] = set()
         for module in self._read_modules(pod, source, write):
             with suppress(WasmError):  # A missing or malformed module has its own warning.

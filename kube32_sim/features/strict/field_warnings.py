@@ -28,6 +28,7 @@ from kube32_sim.features.strict.fields import (
     select_fields,
 )
 from kube32_sim.options import Firmware
+from kube32_sim.options.embedded_modules import MODULE_NAMES
 from kube32_sim.storage.interface import Store
 
 MAX_NAMED_FIELDS = 10  # in one warning
@@ -133,7 +134,7 @@ class FieldCheck(NamedTuple):
         """Return whether a pod's image is a module. Without strict mode, only `wasm://` tells it from a placeholder."""
         if modules.get_image(pod).startswith("wasm://"):
             return True
-        return self.strict and modules.find_module_source(pod).kind != "missing"
+        return self.strict and modules.find_module_source(pod, MODULE_NAMES).kind != "missing"
 
     def _is_meant_for_board(self, spec: JsonObject, *, needs_board: bool) -> bool:
         """Return whether a pod allows only boards or, if it `needs_board`, at least one.

@@ -19,6 +19,7 @@ from kube32_sim.features.why.journal import format_taint
 from kube32_sim.features.why.reported_status import CONDITION_STATUSES
 from kube32_sim.kubelet.runtime.interface import is_wasm_container
 from kube32_sim.options import Traits
+from kube32_sim.options.embedded_modules import MODULE_NAMES
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import StoredObject
 
@@ -178,7 +179,7 @@ def describe_container_images(store: Store, pods: Iterable[JsonObject]) -> list[
             continue
         node = store.get(NODES, pod["spec"].get("nodeName", ""))
         is_on_board = node is not None and node.summarize(_is_simulated_board)
-        if is_on_board and modules.find_module_source(pod).kind == "missing":
+        if is_on_board and modules.find_module_source(pod, MODULE_NAMES).kind == "missing":
             return [
                 f"real boards run only WebAssembly, and fail the image {modules.get_image(pod)} with ErrImagePull, "
                 "as `serve --strict` does"

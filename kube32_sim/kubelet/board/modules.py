@@ -8,17 +8,24 @@ from kube32_sim.client import BLOBS, Client, find_object
 from kube32_sim.kubelet.interface import StartProblems
 from kube32_sim.kubelet.node_types import Chip
 from kube32_sim.kubelet.state.rejection import IMAGE_ERROR, Rejection
+from kube32_sim.options.embedded_modules import EmbeddedModules
 
 
-async def load_module(client: Client, pod: JsonObject, node: str, chip: Chip) -> StartProblems:
+async def load_module(
+    client: Client, pod: JsonObject, node: str, chip: Chip, embedded: EmbeddedModules
+) -> StartProblems:
     """Read and check the module of a pod's first container.
 
     A module that cannot be read fails the pod. One that cannot be started is left to the pod's restart policy.
     """
     image = modules.get_image(pod)
-    source = modules.find_module_source(pod)
+    source = modules.find_module_source(pod, embedded)
     if source.kind == "embedded":
-        return StartProblems()
+        facts = embedded[source.name]
+        error = modules.find_embedded_error(
+            pod, least_memory=facts.least_memory, has_entry_point=facts.has_entry_point, has_psram=bool(chip.psram)
+        )
+        return StartProblems(start_error=error)
     blob_names: list[str] = []
     if source.kind == "inline":
         blob_names = [source.name]
@@ -30,7 +37,7 @@ async def load_module(client: Client, pod: JsonObject, node: str, chip: Chip) ->
         blob_names = node_files.list_part_names(node, file["status"])
     parts = [await find_object(client, BLOBS, "", name) for name in blob_names]
     if source.kind == "missing" or None in parts:
-        return _fail_pull(modules.explain_missing_module(image, source))
+        return _fail_pull(modules.explain_missing_module(image, source, embedded))
     module = b"".join(b64decode(part.get("data", "")) for part in parts if part is not None)
     return StartProblems(
         start_error=modules.find_load_error(module, has_psram=bool(chip.psram)),

@@ -97,7 +97,9 @@ class BoardPlatform(Platform):
         config_errors = await check_environment(worker.runtime, self.get_effective_pod(worker.pod))
         if not self._rules.loads_modules or self._node_type.chip is None:
             return StartProblems(config_errors=config_errors)
-        problems = await load_module(context.client, worker.pod, context.name, self._node_type.chip)
+        problems = await load_module(
+            context.client, worker.pod, context.name, self._node_type.chip, self._rules.firmware.modules
+        )
         return problems._replace(config_errors=config_errors)
 
     def evict(self, worker: PodWorker, context: NodeContext, now: float) -> None:
@@ -150,9 +152,9 @@ async def _charge_card_modules(context: NodeContext, chip: Chip) -> None:
     """
     restored = [worker for worker in context.pods if worker.entry.needs_resume]
     for worker in restored:
-        if find_module_source(worker.pod).kind != "card":
+        if find_module_source(worker.pod, context.rules.firmware.modules).kind != "card":
             continue
-        loaded = await load_module(context.client, worker.pod, context.name, chip)
+        loaded = await load_module(context.client, worker.pod, context.name, chip, context.rules.firmware.modules)
         has_ended_meanwhile = worker not in context.pods or worker.entry.grant is None
         if not has_ended_meanwhile:
             context.pods.set_grant(worker, None)  # Release the old grant first, because the new one has the same pins.

@@ -16,7 +16,7 @@ import yaml
 from kubernetes import client, watch
 
 from kube32_sim import Cluster
-from kube32_sim.apis.kube32.modules import EMBEDDED_MODULES
+from kube32_sim.options.embedded_modules import MODULE_NAMES
 from tests.support.documents import Page, blocks, run, user_environment
 from tests.support.servers import CLONE
 
@@ -308,4 +308,4 @@ def test_only_code_that_would_fail_on_a_board_fails_and_gets_the_remedy(tmp_path
 
 def test_reference_lists_each_embedded_module() -> None:
     text = Page("docs/reference/boards.md").text
-    assert [name for name in EMBEDDED_MODULES if f"`{name.removeprefix('driver-')}`" not in text] == []
+    assert [name for name in MODULE_NAMES if f"`{name.removeprefix('driver-')}`" not in text] == []

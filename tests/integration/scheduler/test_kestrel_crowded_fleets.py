@@ -80,7 +80,7 @@ def draw_pod(rng: random.Random, fleet: Fleet, name: str, priority: int) -> Json
     size = rng.choice(fleet.memory)
     memory = rng.choice(("", f"{size}", f"8/{size}", f"{size // 2}/{size}"))
     psram = rng.choice(fleet.psram) if fleet.psram and rng.random() < 0.5 else 0
-    image = rng.choice(("app", "wasm://embedded/echo")) if memory else "app"  # Firmware 0.1 adds 20Ki to the module.
+    image = rng.choice(("app", "wasm://embedded/echo")) if memory else "app"  # Firmware 0.1 adds 11Ki to the module.
     return build_pod(name, memory, priority, psram=psram, image=image)
 
 

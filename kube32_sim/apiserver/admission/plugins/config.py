@@ -7,6 +7,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.container_behaviors import ContainerBehavior
 from kube32_sim.options import DEFAULT_LIMITS
 from kube32_sim.options.admission import DEFAULT_PLUGINS
+from kube32_sim.options.embedded_modules import EmbeddedModules
 
 
 @dataclass(frozen=True, slots=True)
@@ -20,6 +21,7 @@ class AdmissionConfig:
         sets_overhead: A pod's overhead is that of the Wasm runtime, whatever its client or its RuntimeClass says.
         prefers_nodes: The scheduler honors `kube32.io/prefer-nodes`, so that annotation needs no warning.
         binds_local_claims: The scheduler binds claims, so they need no warning.
+        embedded_modules: The firmware's own modules, whose overhead the server knows.
         require_namespace: Reject new objects whose namespace does not exist.
         resolve_classes: Apply a pod's PriorityClass and RuntimeClass, and require them to exist.
         require_default_account: ServiceAccount admission also rejects a pod if the `default` account is missing.
@@ -42,6 +44,7 @@ class AdmissionConfig:
     sets_overhead: bool = False
     prefers_nodes: bool = False
     binds_local_claims: bool = False
+    embedded_modules: EmbeddedModules = field(default_factory=dict, compare=False)
     require_namespace: bool = True
     resolve_classes: bool = True
     require_default_account: bool = False

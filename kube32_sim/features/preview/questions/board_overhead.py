@@ -44,7 +44,7 @@ def apply_board_rules(state: ClusterState, *, strict: bool, firmware: Firmware) 
 def _with_overhead(pod: JsonObject, firmware: Firmware) -> JsonObject:
     pod = {**pod, "spec": {name: value for name, value in pod["spec"].items() if name != "overhead"}}
     if firmware.sets_overhead:
-        set_overhead(pod)
+        set_overhead(pod, firmware.modules)
     return pod
 
 

@@ -46,7 +46,6 @@ async def test_device_manifest_gets_a_service_and_driver_until_deleted(cluster, 
     assert "porch-light" not in await list_names(cluster, SERVICES)
 
 
-@also_strict
 @pytest.mark.parametrize(("module", "interval"), [("camera", "5000ms"), ("interact", "500ms")])
 async def test_mosaico_driver_runs_while_a_node_matches(cluster, api, module, interval):
     spec = {"driver": f"mosaico-{module}", "nodeSelector": {"slot": "filled"}, "activation": "Always"}

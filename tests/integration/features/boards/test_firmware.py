@@ -144,7 +144,7 @@ async def test_memory_stays_constant_and_an_annotation_has_what_is_free(cluster)
     assert node["status"]["allocatable"]["memory"] == "1540Ki"
     assert node["status"]["allocatable"]["esp.io/psram"] == "1540Ki"
     assert node["status"]["allocatable"]["esp32.io/gpio"] == "31"
-    assert node["metadata"]["annotations"][MEMORY_FREE] == "1504Ki", "the pod takes 16Ki and 20Ki, also with --strict"
+    assert node["metadata"]["annotations"][MEMORY_FREE] == "1513Ki", "the pod takes 16Ki and 11Ki, also with --strict"
 
     await cluster.client.delete(PODS, "default", "p")
     await cluster.advance(3)
@@ -178,10 +178,10 @@ async def test_overhead_depends_on_the_module(cluster, api):
         "stack of 4Ki": {"memory": "46Ki"},
         "stack of 16Ki": {"memory": "58Ki"},
         "stack of 16Ki for PSRAM": {"memory": "58Ki"},
-        "embedded": {"memory": "20Ki"},
-        "two containers": {"memory": "40Ki"},
+        "embedded": {"memory": "12Ki"},
+        "two containers": {"memory": "22Ki"},
         "card": None,
-        "sent for an embedded module": {"memory": "20Ki"},
+        "sent for an embedded module": {"memory": "11Ki"},
         "sent for an unknown image": None,
     }
 
@@ -200,7 +200,7 @@ async def test_a_template_that_no_board_can_hold_with_its_overhead_gets_a_warnin
     response = await api(
         "POST", "/apis/apps/v1/namespaces/default/deployments", objects.deployment("d", template=template)
     )
-    assert "of 1530Ki plus 20Ki of overhead is more than any board has (largest: 1540Ki)" in response.header("Warning")
+    assert "of 1530Ki plus 11Ki of overhead is more than any board has (largest: 1540Ki)" in response.header("Warning")
 
 
 @pytest.mark.parametrize(
@@ -295,7 +295,7 @@ async def test_usage_includes_the_default_request_and_the_overhead(cluster, api)
     )
     await cluster.advance(1)
     metrics = (await api("GET", f"/apis/metrics.k8s.io/v1beta1/nodes/{CONTROL_PLANE}")).json()
-    assert metrics["usage"]["memory"] == "84Ki"
+    assert metrics["usage"]["memory"] == "75Ki"
 
 
 async def test_a_joined_board_with_constant_memory_gets_no_warning(cluster, api):

@@ -104,8 +104,9 @@ async def test_module_warning_considers_the_boards_that_the_pod_can_run_on(clust
 
 @also_strict
 async def test_runtime_overhead_counts_only_in_strict_mode(cluster):
+    small = {"image": "wasm://embedded/tessera-web"}  # echo does not start in 3Ki.
     for index in range(6):
-        pod = wasm_pod(f"p{index}", requests={"memory": "3Ki"}, spec={"nodeName": WORKER})
+        pod = wasm_pod(f"p{index}", requests={"memory": "3Ki"}, container=small, spec={"nodeName": WORKER})
         await cluster.client.create(PODS, "default", pod)
     await cluster.advance(1)
     phases = Counter(pod["status"]["phase"] for pod in (await cluster.client.list(PODS)).items)

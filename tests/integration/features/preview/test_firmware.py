@@ -11,9 +11,10 @@ from tests.integration.features.preview.helpers import nodes_of, preview, status
 from tests.support import objects
 
 MEMORY_FREE = "kube32.io/memory-free"
+MODULE = "wasm://embedded/driver-miniscale"  # Its overhead is 20Ki.
 
 
-def app(replicas, memory="", *, name="app", image="wasm://embedded/echo", annotations=None, **resources):
+def app(replicas, memory="", *, name="app", image=MODULE, annotations=None, **resources):
     resources = {"requests": {"memory": memory}, **resources} if memory else resources
     template = objects.pod_template(name, containers=[objects.container(image=image, resources=resources)])
     return objects.deployment_manifest(
@@ -165,7 +166,7 @@ def test_an_unusable_firmware_is_a_usage_error(preview_app, options):
 def build_random_app(rng, name):
     module = rng.choice(
         [
-            {"image": "wasm://embedded/echo"},
+            {"image": MODULE},
             {"image": "placeholder"},
             {"image": "wasm://inline/app", "annotations": {"kube32.io/wasm-size": str(rng.randrange(100, 20_000))}},
         ]
@@ -196,3 +197,9 @@ def test_a_preview_places_as_many_pods_as_applying_them_does(preview_app, seed):
         cluster.advance(30)
         pods = [pod for pod in cluster.list("pods") if pod["metadata"]["labels"]["app"] != "old"]
     assert sum(pod["status"]["phase"] == "Running" for pod in pods) == predicted
+
+
+@pytest.mark.parametrize(("memory", "exit_code"), [("8Ki", 1), ("9Ki", 0)])
+def test_strict_preview_refuses_a_module_in_too_little_memory(preview_app, memory, exit_code):
+    result = preview_app([app(1, memory, image="wasm://embedded/echo")], "--nodes", "2", "--strict")
+    assert result.exit_code == exit_code

@@ -26,7 +26,7 @@ def fleet_node(name, board, *sensors):
 
 def module(name, memory, annotations=None, *, replicas=1, hardware=None, **spec):
     resources = {"requests": {"memory": memory, **(hardware or {})}}
-    container = objects.container(image="wasm://embedded/echo", resources=resources)
+    container = objects.container(image="wasm://embedded/driver-miniscale", resources=resources)  # 20Ki of overhead
     template = objects.pod_template(name, containers=[container], **spec)
     return objects.deployment_manifest(
         name, replicas, template=objects.with_metadata(template, annotations=annotations or {})

@@ -124,4 +124,4 @@ async def test_pod_that_is_replaced_by_its_manifest_keeps_its_overhead(api):
     await api("POST", "/api/v1/namespaces/default/pods", pod)
     response = await api("PUT", "/api/v1/namespaces/default/pods/p", pod)
     assert response.status == 200, response
-    assert response.json()["spec"]["overhead"] == {"memory": "20Ki"}
+    assert response.json()["spec"]["overhead"] == {"memory": "11Ki"}

@@ -430,7 +430,7 @@ async def test_change_from_a_placeholder_to_a_module_names_the_fields_that_now_m
     await api("POST", DEPLOYMENTS, build_deployment(pod))
     path, spec = (f"{PODS}/p", "spec") if kind == "Pod" else (f"{DEPLOYMENTS}/d", "spec.template.spec")
     assert await set_image(ECHO) == [f"{spec}.containers[c].args", f"{spec}.containers[c].readinessProbe"]
-    assert await set_image("wasm://embedded/webhook") == []
+    assert await set_image("wasm://embedded/irremote") == []
 
 
 @MIXED_FLEET

@@ -9,6 +9,7 @@ from kube32_sim.apis.kube32.modules import (
     find_load_error,
     find_module_source,
 )
+from kube32_sim.options.embedded_modules import MODULE_NAMES
 from tests.support.objects import pod_manifest, with_metadata
 from tests.support.wasm import HEADER, build_module
 
@@ -60,7 +61,7 @@ def test_valid_modules_load():
 )
 def test_module_is_looked_up_on_the_card_then_in_the_firmware_then_by_digest(image, digest, expected):
     pod = with_metadata(pod_manifest({"image": image}), annotations={"kube32.io/wasm-sha256": digest})
-    assert find_module_source(pod) == expected
+    assert find_module_source(pod, MODULE_NAMES) == expected
 
 
 @pytest.mark.parametrize(
@@ -73,7 +74,8 @@ def test_module_is_looked_up_on_the_card_then_in_the_firmware_then_by_digest(ima
     ],
 )
 def test_missing_module_has_a_remedy(image, remedy):
-    assert remedy in explain_missing_module(image, find_module_source(pod_manifest({"image": image})))
+    source = find_module_source(pod_manifest({"image": image}), MODULE_NAMES)
+    assert remedy in explain_missing_module(image, source, MODULE_NAMES)
 
 
 @pytest.mark.parametrize(("has_psram", "limit"), [(False, 262_144), (True, 2_097_152)])
