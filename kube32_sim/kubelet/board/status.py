@@ -31,8 +31,8 @@ def generate_board_status(pod: JsonObject, state: PodState, host_ip: str, pod_ip
 
 def _find_module_digest(pod: JsonObject, rules: BoardRules) -> str:
     """Return the SHA-256 of a pod's module. It is made up unless the module is embedded or inline."""
-    source = find_module_source(pod)
-    if source.kind == "embedded" and source.name in rules.listed_modules:
+    source = find_module_source(pod, rules.listed_modules)
+    if source.kind == "embedded":
         return rules.listed_modules[source.name][1]
     return source.name if source.kind == "inline" else compute_digest(get_image(pod))
 

@@ -62,7 +62,7 @@ async def test_overhead_is_that_of_the_module(firmware, module, memory, stack, o
         ("0.1", "webhook", "16Ki", "esp32-node-01", "Running"),
         ("0.1", "driver-mosaico-camera", "4Ki", "esp32-node-01", "ErrImagePull"),
         ("0.2", "driver-mosaico-camera", "4Ki", "esp32-node-01", "Running"),
-        ("0.2", "tessera-core", "16Ki", "esp32-node-01", "ErrImagePull"),
+        ("0.2", "tessera-core", "16Ki", "esp32-node-01", "Pending"),  # Its scheduler knows each board's modules.
     ],
 )
 async def test_strict_board_starts_only_a_module_that_it_has_and_that_fits(firmware, module, memory, node, outcome):
