@@ -44,6 +44,10 @@ def get_crd_loaders(store: Store) -> dict[Hashable, Callable[[], JsonObject]]:
     return {(stored.uid, stored.revision): stored.copy for stored in store.list(CRDS)}
 
 
+def _report_no_error() -> str:
+    return ""
+
+
 class NonResourceHandler:
     """Handler for non-resource endpoints.
 
@@ -62,12 +66,12 @@ class NonResourceHandler:
         table: ResourceTable,
         metrics: Callable[[], str],
         ready: Callable[[], bool],
-        definitions: CRDSource = dict,
+        definitions: CRDSource | None = None,
         computed: discovery.GroupResources = (),
-        health_error: Callable[[], str] = str,
+        health_error: Callable[[], str] = _report_no_error,
         *,
-        liveness_error: Callable[[], str] = str,
-        has_crashed: Callable[[], bool] = bool,
+        liveness_error: Callable[[], str] = _report_no_error,
+        has_crashed: Callable[[], bool] | None = None,
     ) -> None:
         self.discovery = discovery.DiscoveryHandler(table, read_only=computed)
         self._table = table
@@ -109,7 +113,7 @@ class NonResourceHandler:
         If `check` is empty, the response covers all checks, and lists their results on failure or if `verbose` is set.
         """
         checks = {name: self._run_check(prefix, name) for name in _CHECKS[prefix]}
-        if prefix != "livez" and self._has_crashed():
+        if prefix != "livez" and self._has_crashed is not None and self._has_crashed():
             checks[CRASH_CHECK] = False
         if check:
             return _build_health_response(checks[check], b"ok", b"not ready\n") if check in checks else None

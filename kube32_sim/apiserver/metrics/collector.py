@@ -5,7 +5,6 @@ import os
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from itertools import accumulate, chain
-from types import MappingProxyType
 from typing import TYPE_CHECKING
 
 from kube32_sim.apimachinery.clock.base import Clock
@@ -44,9 +43,10 @@ class MetricsCollector:
         clock: Clock,
         request_metrics: RequestMetrics,
         cluster_metrics: ClusterMetrics,
-        is_leader: Callable[[], bool | None] = lambda: None,
-        rejections: Mapping[int, int] = MappingProxyType({}),
-        inflight: InflightCounter = dict,
+        *,
+        is_leader: Callable[[], bool | None],
+        rejections: Mapping[int, int],
+        inflight: InflightCounter,
     ) -> None:
         self._store = store
         self._table = table

@@ -84,6 +84,10 @@ TERMINATING_POD_WARNING = (
 log = logging.getLogger("kube32_sim")
 
 
+def _keep_hints(text: str) -> str:
+    return text
+
+
 class ClusterOperations:
     """High-level cluster operations. They must run in the cluster's event loop.
 
@@ -94,7 +98,7 @@ class ClusterOperations:
     def __init__(self, engine: Engine) -> None:
         self.engine = engine
         self.ineffective_calls = IneffectiveCalls(engine)
-        self.reword_hints: Callable[[str], str] = str
+        self.reword_hints: Callable[[str], str] = _keep_hints
 
     @property
     def _client(self) -> LocalClient:

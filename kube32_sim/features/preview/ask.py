@@ -7,6 +7,7 @@ from dataclasses import replace
 from functools import partial
 
 from kube32_sim.apimachinery.util.offload import offload
+from kube32_sim.apimachinery.util.progress import ignore_progress
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.accounting.control_plane_hosts import ControlPlaneHosts
 from kube32_sim.features.preview.answer import Answer, PodCount
@@ -88,7 +89,7 @@ class _Inquiry:
         total = sum(count_requested_pods(manifest, len(cluster.state.nodes)) for manifest in self._manifests)
         with self._show_progress(total, "pods") as cluster.on_pod_created:
             prediction = await predict(cluster, self._manifests, options)
-        cluster.on_pod_created = int
+        cluster.on_pod_created = ignore_progress
         return prediction
 
     async def _apply_first(self) -> Prediction:

@@ -28,6 +28,10 @@ from kube32_sim.kubelet.state.rejection import (
 )
 
 
+def _keep_image_name(image: str) -> str:
+    return image
+
+
 class StatusDialect(NamedTuple):
     """How to read the container statuses of one kind of node.
 
@@ -39,7 +43,7 @@ class StatusDialect(NamedTuple):
 
     id_prefix: str
     compute_backoff: Callable[[int], float]
-    format_image: Callable[[str], str] = str
+    format_image: Callable[[str], str] = _keep_image_name
 
 
 def has_kubelet_status(pod: JsonObject) -> bool:

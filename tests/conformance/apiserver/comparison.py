@@ -56,6 +56,10 @@ class Difference:
         return f"{self.path}: real {self.real!r}, simulated {self.simulated!r}"
 
 
+def _keep_wording(message: str) -> str:
+    return message
+
+
 @dataclass(frozen=True)
 class Exchange:
     """A request, as sent to the real server, and both responses."""
@@ -68,7 +72,7 @@ class Exchange:
     def succeeded(self) -> bool:
         return self.real.code < 300 and self.simulated.code < 300
 
-    def differences(self, reword: Callable[[str], str] = str) -> list[Difference]:
+    def differences(self, reword: Callable[[str], str] = _keep_wording) -> list[Difference]:
         """Compare the normalized responses. If the codes differ, report only the errors.
 
         Warnings and the field errors of a 422 are compared one by one, as described in `_compare_messages`.

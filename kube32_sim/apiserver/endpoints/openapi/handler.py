@@ -5,6 +5,7 @@ that accepts only protobuf gets a 406.
 """
 
 import hashlib
+from collections.abc import Callable, Hashable
 from dataclasses import replace
 from threading import Lock
 
@@ -13,6 +14,7 @@ from kube32_sim.apimachinery.clock.timestamps import format_http_date
 from kube32_sim.apimachinery.paths import Query, RequestInfo
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.serializer.negotiation import JSON, TEXT_CONTENT_TYPE, parse_accept
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.endpoints.openapi.documents import CRDSource, DocumentCache
 from kube32_sim.apiserver.endpoints.responses import NonResourceResponse
 
@@ -22,11 +24,15 @@ _DEPRECATED_PROTOBUF = "application/com.github.proto-openapi.spec.v2@v1.0+protob
 _YEAR = 365 * 86400
 
 
+def _get_no_crds() -> dict[Hashable, Callable[[], JsonObject]]:
+    return {}
+
+
 class OpenAPIHandler:
     """Handler that serves the OpenAPI documents of a resource table and the stored CRDs."""
 
-    def __init__(self, table: ResourceTable, definitions: CRDSource = dict) -> None:
-        self._documents = DocumentCache(table, definitions)
+    def __init__(self, table: ResourceTable, definitions: CRDSource | None = None) -> None:
+        self._documents = DocumentCache(table, _get_no_crds if definitions is None else definitions)
         self._lock = Lock()  # Requests are handled in worker threads.
 
     def handle(self, info: RequestInfo, query: Query, accept: str = "", if_none_match: str = "") -> NonResourceResponse:

@@ -19,6 +19,7 @@ from kube32_sim.apimachinery.meta import get_controller_of, get_namespaced_name,
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration
+from kube32_sim.apimachinery.util.progress import ignore_progress
 from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.apis.core.pod.state import is_finished, is_ready, list_container_statuses
 from kube32_sim.apiserver.admission.request import AdmissionRequest
@@ -118,6 +119,10 @@ class _PodHook(KindHook):
             raise errors.bad_request("a NoExecute taint of its node keeps evicting this pod and its replacements")
 
 
+def _never() -> bool:
+    return False
+
+
 class ClusterCopy:
     """A temporary cluster. Except in a trial that watches them, containers run no scripts, and only hooks finish.
 
@@ -146,7 +151,7 @@ class ClusterCopy:
         self.admission = admission
         self.reserved_names: set[tuple[str, str]] = set()
         self.on_webhook: WebhookStandIn = lambda webhook, request, is_mutating: None
-        self.on_pod_created: Callable[[int], object] = int
+        self.on_pod_created: Callable[[int], object] = ignore_progress
         algorithm = create_algorithm(profile, state.scheduler_config, state.firmware, strict=self.is_strict)
         has_boards = any(map(reports_free_resources, state.nodes))
         self.scores_by_reports = has_boards and algorithm.model.policy.scores_by_allocatable
@@ -368,7 +373,7 @@ class ClusterCopy:
         """Run until the next pass of kube32's controllers, and have the boards report their status just before it."""
         await self._control_plane.report_before_next_pass(boards)
 
-    async def settle(self, quiet_period: float = QUIET_PERIOD, until: Callable[[], bool] = bool) -> None:
+    async def settle(self, quiet_period: float = QUIET_PERIOD, until: Callable[[], bool] = _never) -> None:
         """Run until nothing has changed for `quiet_period` seconds, or longer if something is being waited for.
 
         Return early once `until` returns True. After `SETTLE_LIMIT`, clear `experiment.is_settled` and return.

@@ -8,6 +8,7 @@ from kube32_sim.apimachinery.meta import get_namespaced_name
 from kube32_sim.apimachinery.output.terminal import format_names
 from kube32_sim.apimachinery.selectors import parse_label_selector
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.progress import ignore_progress
 from kube32_sim.apis.core.pod.state import is_active
 from kube32_sim.client import NODES
 from kube32_sim.features.preview.cluster_copy.draining import BlockedPod
@@ -52,7 +53,7 @@ def select_nodes(cluster: ClusterCopy, text: str) -> list[str]:
 
 
 async def drain_nodes(
-    cluster: ClusterCopy, nodes: Sequence[str], progress: Callable[[int], object] = int
+    cluster: ClusterCopy, nodes: Sequence[str], progress: Callable[[int], object] = ignore_progress
 ) -> DrainResult:
     """Drain nodes, and find out what becomes of their pods. `progress` is called with 1 after each node.
 

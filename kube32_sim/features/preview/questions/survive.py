@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from kube32_sim.apimachinery.group_resources import BUDGETS
 from kube32_sim.apimachinery.meta import get_controller_of, get_labels, get_name, get_namespaced_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.progress import ignore_progress
 from kube32_sim.apis.core.pod.state import is_ready
 from kube32_sim.features.preview.accounting.control_plane_hosts import ControlPlaneHosts
 from kube32_sim.features.preview.accounting.new_pods import is_attached_to_one_node, list_persistent_volumes
@@ -111,7 +112,7 @@ def find_worst_failure(failures: Sequence[DomainFailure]) -> DomainFailure | Non
 async def analyze_failures(
     cluster: ClusterCopy,
     domain_type: str,
-    progress: Callable[[int], object] = int,
+    progress: Callable[[int], object] = ignore_progress,
     *,
     spared: Collection[str] = (),
     stops_early: bool = False,

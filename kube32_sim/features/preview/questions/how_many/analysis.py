@@ -10,6 +10,7 @@ from dataclasses import replace
 from kube32_sim.apimachinery.group_resources import QUOTAS
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.progress import ignore_progress
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.accounting.audit import Audit
 from kube32_sim.features.preview.accounting.pod_fates import classify_pods
@@ -62,7 +63,7 @@ MAX_CONFIRMED = 4000
 class CapacityAnalysis:
     """The analysis of how many more pods of the manifests' workloads fit. Call `prepare` first."""
 
-    def __init__(self, cluster: ClusterCopy, progress: Callable[[int], object] = int) -> None:
+    def __init__(self, cluster: ClusterCopy, progress: Callable[[int], object] = ignore_progress) -> None:
         self._cluster = cluster
         self._progress = progress
         self._workloads: list[Manifest] = []

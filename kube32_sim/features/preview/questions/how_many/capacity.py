@@ -13,6 +13,7 @@ from math import gcd
 from operator import sub
 
 from kube32_sim.apimachinery.meta import get_name
+from kube32_sim.apimachinery.util.progress import ignore_progress
 from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.apis.kube32.memory import RUNTIME_OVERHEAD
 from kube32_sim.features.preview.questions.board_overhead import check_board_overhead
@@ -121,7 +122,7 @@ class CapacityPlanner:
         state: ClusterState,
         templates: Sequence[Template],
         profile: str,
-        progress: Callable[[int], object] = int,
+        progress: Callable[[int], object] = ignore_progress,
     ) -> None:
         self.state = state
         self.templates = tuple(templates)

@@ -12,6 +12,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from functools import cache
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.progress import ignore_progress
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node
 from kube32_sim.features.preview.questions.how_many.capacity import CapacityPlanner
 from kube32_sim.features.preview.questions.pod_order import reaches_beyond_its_node
@@ -30,7 +31,11 @@ from kube32_sim.scheduler.kestrel.translation.unsupported import find_pinned_nod
 
 
 def estimate_resilient_capacity(
-    planner: CapacityPlanner, domain_type: str, progress: Callable[[int], object] = int, *, spared: Collection[str] = ()
+    planner: CapacityPlanner,
+    domain_type: str,
+    progress: Callable[[int], object] = ignore_progress,
+    *,
+    spared: Collection[str] = (),
 ) -> FailureAnalysis:
     """Return an analysis of how many new pods the cluster can hold and still survive any single failure.
 

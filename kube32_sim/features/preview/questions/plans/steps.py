@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.progress import ignore_progress
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.cluster_copy.node_templates import NodeTemplate
 from kube32_sim.features.preview.results import Workload
@@ -104,7 +105,7 @@ class DrainNodes(NamedTuple):
     """Cordon nodes, and then drain each in turn. `progress` is called with 1 after each."""
 
     nodes: Sequence[str]
-    progress: Callable[[int], object] = int
+    progress: Callable[[int], object] = ignore_progress
 
 
 class FailNodes(NamedTuple):

@@ -59,7 +59,7 @@ async def carry_out(
     timing: Timing = DEFAULT_TIMING,
     options: ApplyOptions = DEFAULT_OPTIONS,
     *,
-    before_manifests: Callable[[], object] = bool,
+    before_manifests: Callable[[], object] | None = None,
 ) -> Outcome:
     """Take the steps of a plan. The copy keeps the result, so a search calls this inside `ClusterCopy.trial`.
 
@@ -87,7 +87,8 @@ async def carry_out(
             case FailNodes(names):
                 outcome.unevicted = await fail_nodes(cluster, names)
             case ApplyManifests(manifests):
-                before_manifests()
+                if before_manifests is not None:
+                    before_manifests()
                 outcome.victims += PlacementReporter(cluster, {}).list_victims()
                 outcome.application = Application(cluster, manifests, options)
                 await outcome.application.run(timing)
