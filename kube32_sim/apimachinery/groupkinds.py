@@ -49,7 +49,7 @@ def split_api_version(api_version: str) -> tuple[str, str]:
 
 
 def is_registered(group: str, version: str, kind: str) -> bool:
-    in_schema = schema.find_definition_key(group, version, kind) is not None
+    in_schema = schema.is_registered(group, version, kind)
     return in_schema or kind in _REMOVED_KINDS.get(f"{group}/{version}", "").split()
 
 

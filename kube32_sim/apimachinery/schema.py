@@ -75,6 +75,10 @@ def find_definition_key(group: str, version: str, kind: str) -> str | None:
     return get_definition_keys_by_kind().get((group, version, kind))
 
 
+def is_registered(group: str, version: str, kind: str) -> bool:
+    return (group, version, kind) in get_definition_keys_by_kind()
+
+
 def get_ref_key(schema: JsonObject) -> str | None:
     """Return the definition key in a schema's `$ref`, if it has one."""
     ref: str | None = schema.get("$ref")
@@ -92,6 +96,29 @@ def get_json_type(schema: JsonObject) -> str | None:
     declared = schema.get("type")
     kind: str | None = declared[0] if isinstance(declared, list) else declared
     return kind
+
+
+def get_list_type(schema: JsonObject) -> str:
+    """Return a list's `x-kubernetes-list-type`: `map`, `set` or `atomic` (the default)."""
+    kind: str = schema.get("x-kubernetes-list-type", "atomic")
+    return kind
+
+
+def get_list_map_keys(schema: JsonObject) -> tuple[str, ...]:
+    """Return the fields that identify the items of a list of type `map`."""
+    return tuple(schema.get("x-kubernetes-list-map-keys", ()))
+
+
+def get_patch_strategies(schema: JsonObject) -> frozenset[str]:
+    """Return a field's strategic merge patch strategies: any of `merge`, `replace` and `retainKeys`."""
+    strategies: str = schema.get("x-kubernetes-patch-strategy", "")
+    return frozenset(strategies.split(",")) if strategies else frozenset()
+
+
+def get_patch_merge_key(schema: JsonObject) -> str | None:
+    """Return the field by which a strategic merge patch matches list items, or None if there is none."""
+    key: str | None = schema.get("x-kubernetes-patch-merge-key")
+    return key
 
 
 def get_go_type_name(key: str) -> str:

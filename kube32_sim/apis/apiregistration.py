@@ -3,13 +3,44 @@
 import base64
 
 from kube32_sim.apimachinery.errors import FieldError, format_go_value, invalid_value, not_supported, required
-from kube32_sim.apimachinery.meta import get_conditions
 from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apimachinery.validation.names import validate_path_segment
 from kube32_sim.apis.base_strategies import ConditionalUpdateStrategy
 from kube32_sim.apis.validation import validate_format, validate_optional_subdomain
+
+
+def validate_api_service(obj: JsonObject) -> list[FieldError]:
+    spec = obj["spec"]
+    group = spec.get("group", "")
+    version = spec.get("version", "")
+    errors: list[FieldError] = []
+    for field in ("generateName", "name"):
+        name = obj["metadata"].get(field)
+        if name and not names.validate_path_segment(name) and name != f"{version}.{group}":
+            reason = f'must be `spec.version+"."+spec.group`: {format_go_value(f"{version}.{group}")}'
+            errors.append(invalid_value(f"metadata.{field}", name, reason))
+    if not group and version != "v1":
+        errors.append(required("spec.group", "only v1 may have an empty group and it better be legacy kube"))
+    errors += validate_optional_subdomain(group, "spec.group")
+    errors += validate_format(version, names.validate_dns1035_label, "spec.version")
+    for field, maximum in (("groupPriorityMinimum", 20000), ("versionPriority", 1000)):
+        value = spec.get(field, 0)
+        if not 0 < value <= maximum:
+            errors.append(invalid_value(f"spec.{field}", value, f"must be positive and less than {maximum}"))
+    service = spec.get("service")
+    insecure = spec.get("insecureSkipTLSVerify")
+    bundle = spec.get("caBundle") or ""
+    if service is None:
+        return errors + _validate_local_service(bundle, bool(insecure))
+    errors += [required(f"spec.service.{field}") for field in ("namespace", "name") if not service.get(field)]
+    port = service.get("port", 0)
+    if reasons := names.validate_port_number(port):
+        errors.append(invalid_value("spec.service.port", port, f"port is not valid: {', '.join(reasons)}"))
+    if insecure and bundle:
+        errors.append(invalid_value("spec.insecureSkipTLSVerify", True, "may not be true if caBundle is present"))
+    return errors
 
 
 def _validate_local_service(bundle: str, insecure: bool) -> list[FieldError]:
@@ -22,6 +53,15 @@ def _validate_local_service(bundle: str, insecure: bool) -> list[FieldError]:
         reason = "local APIServices may not have insecureSkipTLSVerify"
         errors.append(invalid_value("spec.insecureSkipTLSVerify", True, reason))
     return errors
+
+
+def validate_api_service_status(status: JsonObject) -> list[FieldError]:
+    supported = ("True", "False", "Unknown")
+    return [
+        not_supported(f"status.conditions[{index}].status", condition.get("status", ""), supported)
+        for index, condition in enumerate(status.get("conditions") or ())
+        if condition.get("status") not in supported
+    ]
 
 
 _LOCAL_CONDITION = {
@@ -58,43 +98,10 @@ class ApiServiceStrategy(ConditionalUpdateStrategy):
         obj["status"] = {"conditions": [condition | {"lastTransitionTime": context.now}]}
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
-        spec = obj["spec"]
-        group = spec.get("group", "")
-        version = spec.get("version", "")
-        errors: list[FieldError] = []
-        for field in ("generateName", "name"):
-            name = obj["metadata"].get(field)
-            if name and not names.validate_path_segment(name) and name != f"{version}.{group}":
-                reason = f'must be `spec.version+"."+spec.group`: {format_go_value(f"{version}.{group}")}'
-                errors.append(invalid_value(f"metadata.{field}", name, reason))
-        if not group and version != "v1":
-            errors.append(required("spec.group", "only v1 may have an empty group and it better be legacy kube"))
-        errors += validate_optional_subdomain(group, "spec.group")
-        errors += validate_format(version, names.validate_dns1035_label, "spec.version")
-        for field, maximum in (("groupPriorityMinimum", 20000), ("versionPriority", 1000)):
-            value = spec.get(field, 0)
-            if not 0 < value <= maximum:
-                errors.append(invalid_value(f"spec.{field}", value, f"must be positive and less than {maximum}"))
-        service = spec.get("service")
-        insecure = spec.get("insecureSkipTLSVerify")
-        bundle = spec.get("caBundle") or ""
-        if service is None:
-            return errors + _validate_local_service(bundle, bool(insecure))
-        errors += [required(f"spec.service.{field}") for field in ("namespace", "name") if not service.get(field)]
-        port = service.get("port", 0)
-        if reasons := names.validate_port_number(port):
-            errors.append(invalid_value("spec.service.port", port, f"port is not valid: {', '.join(reasons)}"))
-        if insecure and bundle:
-            errors.append(invalid_value("spec.insecureSkipTLSVerify", True, "may not be true if caBundle is present"))
-        return errors
+        return validate_api_service(obj)
 
     def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
-        supported = ("True", "False", "Unknown")
-        return [
-            not_supported(f"status.conditions[{index}].status", condition.get("status", ""), supported)
-            for index, condition in enumerate(get_conditions(obj))
-            if condition.get("status") not in supported
-        ]
+        return validate_api_service_status(obj.get("status") or {})
 
 
 STRATEGIES: dict[tuple[str, str], Strategy] = {

@@ -34,8 +34,14 @@ def validate_local_access_review(obj: JsonObject) -> list[FieldError]:
         errors.append(invalid_value(field_path, resource.get("namespace", ""), "must match metadata.namespace"))
     if non_resource is not None:
         reason = "disallowed on this kind of request"
-        errors.append(invalid_value("spec.nonResourceAttributes", to_go_struct(non_resource, "Path Verb"), reason))
+        errors.append(
+            invalid_value("spec.nonResourceAttributes", _format_non_resource_attributes(non_resource), reason)
+        )
     return errors
+
+
+def _format_non_resource_attributes(attributes: JsonObject) -> JsonObject | None:
+    return to_go_struct(attributes, "Path Verb")
 
 
 def _validate_attributes(spec: JsonObject) -> list[FieldError]:
@@ -43,7 +49,7 @@ def _validate_attributes(spec: JsonObject) -> list[FieldError]:
     non_resource = spec.get("nonResourceAttributes")
     if resource is not None and non_resource is not None:
         reason = "cannot be specified in combination with resourceAttributes"
-        return [invalid_value("spec.nonResourceAttributes", to_go_struct(non_resource, "Path Verb"), reason)]
+        return [invalid_value("spec.nonResourceAttributes", _format_non_resource_attributes(non_resource), reason)]
     if resource is None and non_resource is None:
         reason = "exactly one of nonResourceAttributes or resourceAttributes must be specified"
         return [invalid_value("spec.resourceAttributes", None, reason)]

@@ -98,6 +98,35 @@ def list_organizations(request: CertificateSigningRequest) -> list[str]:
     return [str(attribute.value) for attribute in request.subject if attribute.rfc4514_attribute_name == "O"]
 
 
+def validate_signing_request(csr: JsonObject) -> list[FieldError]:
+    spec = csr["spec"]
+    errors: list[FieldError] = []
+    request = spec.get("request") or ""
+    try:
+        parse_request(request)
+    except ValueError as error:
+        errors.append(invalid_value("spec.request", request or None, str(error)))
+    usages = spec.get("usages") or []
+    if not usages:
+        errors.append(required("spec.usages"))
+    errors += [
+        not_supported(f"spec.usages[{index}]", usage, _USAGES)
+        for index, usage in enumerate(usages)
+        if usage not in _USAGES
+    ]
+    errors += [
+        duplicate(f"spec.usages[{index}]", usage) for index, usage in enumerate(usages) if usage in usages[:index]
+    ]
+    errors += _validate_signer(spec.get("signerName", ""), "spec.signerName")
+    seconds = spec.get("expirationSeconds")
+    if seconds is not None and seconds < _MIN_EXPIRATION_SECONDS:
+        reason = "may not specify a duration less than 600 seconds (10 minutes)"
+        errors.append(invalid_value("spec.expirationSeconds", seconds, reason))
+    status = csr.get("status") or {}
+    errors += _validate_request_conditions(status.get("conditions") or [], "status.conditions")
+    return errors
+
+
 def _find_pem_blocks(encoded: str) -> list[re.Match[str]]:
     """Return the PEM blocks in base64 data. Like Go, skip any other text, including blocks that are not base64."""
     return list(_PEM_BLOCK.finditer(base64.b64decode(encoded).decode("latin-1")))
@@ -238,32 +267,7 @@ class CertificateSigningRequestStrategy(SpecStrategy):
             obj["status"] = {**obj["status"], "conditions": timestamped}
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
-        spec = obj["spec"]
-        errors: list[FieldError] = []
-        request = spec.get("request") or ""
-        try:
-            parse_request(request)
-        except ValueError as error:
-            errors.append(invalid_value("spec.request", request or None, str(error)))
-        usages = spec.get("usages") or []
-        if not usages:
-            errors.append(required("spec.usages"))
-        errors += [
-            not_supported(f"spec.usages[{index}]", usage, _USAGES)
-            for index, usage in enumerate(usages)
-            if usage not in _USAGES
-        ]
-        errors += [
-            duplicate(f"spec.usages[{index}]", usage) for index, usage in enumerate(usages) if usage in usages[:index]
-        ]
-        errors += _validate_signer(spec.get("signerName", ""), "spec.signerName")
-        seconds = spec.get("expirationSeconds")
-        if seconds is not None and seconds < _MIN_EXPIRATION_SECONDS:
-            reason = "may not specify a duration less than 600 seconds (10 minutes)"
-            errors.append(invalid_value("spec.expirationSeconds", seconds, reason))
-        status = obj.get("status") or {}
-        errors += _validate_request_conditions(status.get("conditions") or [], "status.conditions")
-        return errors
+        return validate_signing_request(obj)
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return self.validate(obj, context) + validate_signing_request_update(obj, old, context.subresource)

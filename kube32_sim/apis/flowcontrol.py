@@ -33,6 +33,31 @@ _HASH_BITS = 60
 EXEMPT = "exempt"
 
 
+def validate_flow_schema(obj: JsonObject) -> list[FieldError]:
+    spec = obj["spec"]
+    path = "spec"
+    precedence = spec.get("matchingPrecedence", 0)
+    subpath = f"{path}.matchingPrecedence"
+    errors: list[FieldError] = []
+    if precedence <= 0:
+        errors.append(invalid_value(subpath, precedence, "must be a positive value"))
+    if precedence > _LOWEST_PRECEDENCE:
+        errors.append(invalid_value(subpath, precedence, f"must not be greater than {_LOWEST_PRECEDENCE}"))
+    if precedence == 1 and obj["metadata"].get("name") != EXEMPT:
+        errors.append(
+            invalid_value(subpath, precedence, "only the schema named 'exempt' may have matchingPrecedence 1")
+        )
+    method = spec.get("distinguisherMethod")
+    if method is not None and method.get("type", "") not in _DISTINGUISHER_METHODS:
+        formatted = {"Type": method.get("type", "")}
+        errors.append(not_supported(f"{path}.distinguisherMethod.type", formatted, _DISTINGUISHER_METHODS))
+    name = (spec.get("priorityLevelConfiguration") or {}).get("name", "")
+    subpath = f"{path}.priorityLevelConfiguration.name"
+    errors += validate_required(name, names.validate_dns1123_subdomain, subpath, "must reference a priority level")
+    errors += validate_each(spec.get("rules"), _validate_rule, f"{path}.rules")
+    return errors + validate_flow_control_status(obj)
+
+
 def _validate_rule(rule: JsonObject, path: str) -> list[FieldError]:
     errors = validate_each(rule.get("subjects"), _validate_subject, f"{path}.subjects")
     if not rule.get("subjects"):
@@ -149,6 +174,33 @@ def validate_flow_control_status(obj: JsonObject) -> list[FieldError]:
     return errors
 
 
+def validate_priority_level(obj: JsonObject) -> list[FieldError]:
+    spec = obj["spec"]
+    name = obj["metadata"].get("name", "")
+    path = "spec"
+    kind = spec.get("type", "")
+    limited = spec.get("limited")
+    exempt = spec.get("exempt")
+    errors: list[FieldError] = []
+    if (name == EXEMPT) != (kind == "Exempt"):
+        errors.append(invalid_value(f"{path}.type", kind, "must be 'Exempt' if and only if `name` is 'exempt'"))
+    if kind == "Exempt":
+        if limited is not None:
+            errors.append(forbidden_field(f"{path}.limited", "must be nil if the type is not Limited"))
+        if exempt is not None:
+            errors += _validate_shares(exempt, f"{path}.exempt") + _validate_lendable_percent(exempt, f"{path}.exempt")
+    elif kind == "Limited":
+        if exempt is not None:
+            errors.append(forbidden_field(f"{path}.exempt", "must be nil if the type is Limited"))
+        if limited is None:
+            errors.append(required(f"{path}.limited", "must not be empty when type is Limited"))
+        else:
+            errors += _validate_limited_config(limited, f"{path}.limited")
+    else:
+        errors.append(not_supported(f"{path}.type", kind, ("Exempt", "Limited")))
+    return errors + validate_flow_control_status(obj)
+
+
 def _validate_shares(config: JsonObject, path: str) -> list[FieldError]:
     return validate_non_negative(config, path, "nominalConcurrencyShares", detail="must be a non-negative integer")
 
@@ -221,28 +273,7 @@ class FlowSchemaStrategy(_FlowControlStrategy):
             spec["matchingPrecedence"] = 1000
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
-        spec = obj["spec"]
-        path = "spec"
-        precedence = spec.get("matchingPrecedence", 0)
-        subpath = f"{path}.matchingPrecedence"
-        errors: list[FieldError] = []
-        if precedence <= 0:
-            errors.append(invalid_value(subpath, precedence, "must be a positive value"))
-        if precedence > _LOWEST_PRECEDENCE:
-            errors.append(invalid_value(subpath, precedence, f"must not be greater than {_LOWEST_PRECEDENCE}"))
-        if precedence == 1 and obj["metadata"].get("name") != EXEMPT:
-            errors.append(
-                invalid_value(subpath, precedence, "only the schema named 'exempt' may have matchingPrecedence 1")
-            )
-        method = spec.get("distinguisherMethod")
-        if method is not None and method.get("type", "") not in _DISTINGUISHER_METHODS:
-            formatted = {"Type": method.get("type", "")}
-            errors.append(not_supported(f"{path}.distinguisherMethod.type", formatted, _DISTINGUISHER_METHODS))
-        name = (spec.get("priorityLevelConfiguration") or {}).get("name", "")
-        subpath = f"{path}.priorityLevelConfiguration.name"
-        errors += validate_required(name, names.validate_dns1123_subdomain, subpath, "must reference a priority level")
-        errors += validate_each(spec.get("rules"), _validate_rule, f"{path}.rules")
-        return errors + validate_flow_control_status(obj)
+        return validate_flow_schema(obj)
 
 
 class PriorityLevelConfigurationStrategy(_FlowControlStrategy):
@@ -264,32 +295,7 @@ class PriorityLevelConfigurationStrategy(_FlowControlStrategy):
                         queuing[field] = value
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
-        spec = obj["spec"]
-        name = obj["metadata"].get("name", "")
-        path = "spec"
-        kind = spec.get("type", "")
-        limited = spec.get("limited")
-        exempt = spec.get("exempt")
-        errors: list[FieldError] = []
-        if (name == EXEMPT) != (kind == "Exempt"):
-            errors.append(invalid_value(f"{path}.type", kind, "must be 'Exempt' if and only if `name` is 'exempt'"))
-        if kind == "Exempt":
-            if limited is not None:
-                errors.append(forbidden_field(f"{path}.limited", "must be nil if the type is not Limited"))
-            if exempt is not None:
-                errors += _validate_shares(exempt, f"{path}.exempt") + _validate_lendable_percent(
-                    exempt, f"{path}.exempt"
-                )
-        elif kind == "Limited":
-            if exempt is not None:
-                errors.append(forbidden_field(f"{path}.exempt", "must be nil if the type is Limited"))
-            if limited is None:
-                errors.append(required(f"{path}.limited", "must not be empty when type is Limited"))
-            else:
-                errors += _validate_limited_config(limited, f"{path}.limited")
-        else:
-            errors.append(not_supported(f"{path}.type", kind, ("Exempt", "Limited")))
-        return errors + validate_flow_control_status(obj)
+        return validate_priority_level(obj)
 
 
 _GROUP = "flowcontrol.apiserver.k8s.io"

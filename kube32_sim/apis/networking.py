@@ -86,6 +86,17 @@ def has_invalid_secret_names(ingress: JsonObject) -> bool:
     return any(validate_optional_subdomain(tls.get("secretName", ""), "") for tls in ingress["spec"].get("tls") or ())
 
 
+def validate_ingress_status(ingress: JsonObject) -> list[FieldError]:
+    errors: list[FieldError] = []
+    balancer = (ingress.get("status") or {}).get("loadBalancer") or {}
+    for index, entry in enumerate(balancer.get("ingress") or ()):
+        path = f"status.loadBalancer.ingress[{index}]"
+        if entry.get("ip"):
+            errors += validate_ip(entry["ip"], f"{path}.ip")
+        errors += validate_load_balancer_host(entry.get("hostname", ""), f"{path}.hostname")
+    return errors
+
+
 def get_ingress_warnings(ingress: JsonObject) -> list[str]:
     annotations = ingress["metadata"].get("annotations") or {}
     if INGRESS_CLASS_ANNOTATION in annotations and "ingressClassName" not in ingress["spec"]:
@@ -189,6 +200,17 @@ def _validate_service_backend(service: JsonObject, path: str) -> list[FieldError
 _MAX_CONTROLLER_LENGTH = 250
 
 
+def validate_ingress_class(spec: JsonObject) -> list[FieldError]:
+    controller = spec.get("controller", "")
+    path = "spec.controller"
+    errors = (
+        [too_long(path, _MAX_CONTROLLER_LENGTH)] if names.count_utf8_bytes(controller) > _MAX_CONTROLLER_LENGTH else []
+    )
+    errors += validate_domain_prefixed_path(controller, path)
+    parameters = spec.get("parameters")
+    return errors if parameters is None else errors + _validate_class_parameters(parameters, "spec.parameters")
+
+
 def _validate_class_parameters(parameters: JsonObject, path: str) -> list[FieldError]:
     errors = _validate_reference(parameters, path)
     scope_errors = validate_pointer_enum(parameters.get("scope"), ("Cluster", "Namespace"), f"{path}.scope")
@@ -290,6 +312,11 @@ def collect_cidrs(policy: JsonObject) -> frozenset[str]:
     return frozenset(text for block in blocks for text in (block.get("cidr", ""), *(block.get("except") or ())))
 
 
+def validate_ip_address_name(name: str) -> list[str]:
+    """Return the reasons why a name is not a canonical IP address."""
+    return [error.detail for error in validate_canonical_ip(name, "")]
+
+
 def validate_ip_address(obj: JsonObject) -> list[FieldError]:
     reference = obj["spec"].get("parentRef")
     path = "spec.parentRef"
@@ -300,6 +327,12 @@ def validate_ip_address(obj: JsonObject) -> list[FieldError]:
     errors = validate_optional_subdomain(group, f"{path}.group")
     errors += validate_path_segment_fields(reference, path, "resource", "name")
     return errors + validate_format(namespace, names.validate_path_segment, f"{path}.namespace")
+
+
+def validate_ip_address_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
+    reference = new["spec"].get("parentRef")
+    formatted = to_go_struct(reference, "Group Resource Namespace Name")
+    return validate_immutable(reference, old["spec"].get("parentRef"), "spec.parentRef", formatted)
 
 
 def validate_service_cidr(spec: JsonObject) -> list[FieldError]:
@@ -315,6 +348,21 @@ def validate_service_cidr(spec: JsonObject) -> list[FieldError]:
         reason = "may specify no more than one IP for each IP family, i.e 192.168.0.0/24 and 2001:db8::/64"
         errors.append(invalid_value(path, cidrs, reason))
     return errors
+
+
+def validate_service_cidr_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
+    """Reject changes to `spec.cidrs`, except for adding a CIDR of the other IP family."""
+    cidrs = new.get("cidrs") or []
+    old_cidrs = old.get("cidrs") or []
+    path = "spec.cidrs"
+    if (len(old_cidrs), len(cidrs)) != (1, 2) and len(old_cidrs) != len(cidrs):
+        return [invalid_value(path, cidrs or None, IMMUTABLE_MSG)]
+    errors = [
+        invalid_value(f"{path}[{index}]", text, IMMUTABLE_MSG)
+        for index, (text, old_cidr) in enumerate(zip(cidrs, old_cidrs, strict=False))
+        if text != old_cidr
+    ]
+    return errors if len(old_cidrs) == len(cidrs) else errors + validate_service_cidr(new)
 
 
 class IngressStrategy(SpecStrategy):
@@ -335,14 +383,7 @@ class IngressStrategy(SpecStrategy):
         return validate_ingress(obj, is_create=False, skip_secret_names=has_invalid_secret_names(old))
 
     def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
-        errors: list[FieldError] = []
-        balancer = (obj.get("status") or {}).get("loadBalancer") or {}
-        for index, entry in enumerate(balancer.get("ingress") or ()):
-            path = f"status.loadBalancer.ingress[{index}]"
-            if entry.get("ip"):
-                errors += validate_ip(entry["ip"], f"{path}.ip")
-            errors += validate_load_balancer_host(entry.get("hostname", ""), f"{path}.hostname")
-        return errors
+        return validate_ingress_status(obj)
 
     def get_warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         if context.subresource == "status":
@@ -358,16 +399,7 @@ class IngressClassStrategy(SpecStrategy):
             spec["parameters"].setdefault("scope", "Cluster")
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
-        controller = obj["spec"].get("controller", "")
-        path = "spec.controller"
-        errors = (
-            [too_long(path, _MAX_CONTROLLER_LENGTH)]
-            if names.count_utf8_bytes(controller) > _MAX_CONTROLLER_LENGTH
-            else []
-        )
-        errors += validate_domain_prefixed_path(controller, path)
-        parameters = obj["spec"].get("parameters")
-        return errors if parameters is None else errors + _validate_class_parameters(parameters, "spec.parameters")
+        return validate_ingress_class(obj["spec"])
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         controller = obj["spec"].get("controller", "")
@@ -406,15 +438,10 @@ class IPAddressStrategy(SpecStrategy):
         return validate_ip_address(obj)
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
-        reference = obj["spec"].get("parentRef")
-        formatted = to_go_struct(reference, "Group Resource Namespace Name")
-        return validate_ip_address(obj) + validate_immutable(
-            reference, old["spec"].get("parentRef"), "spec.parentRef", formatted
-        )
+        return validate_ip_address(obj) + validate_ip_address_update(obj, old)
 
     def validate_name(self, name: str, *, prefix: bool) -> list[str]:
-        """Return the reasons why a name is not a canonical IP address."""
-        return [error.detail for error in validate_canonical_ip(name, "")]
+        return validate_ip_address_name(name)
 
 
 class ServiceCIDRStrategy(SpecStrategy):
@@ -426,18 +453,7 @@ class ServiceCIDRStrategy(SpecStrategy):
         return validate_service_cidr(obj["spec"])
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
-        """Reject changes to `spec.cidrs`, except for adding a CIDR of the other IP family."""
-        cidrs = obj["spec"].get("cidrs") or []
-        old_cidrs = old["spec"].get("cidrs") or []
-        path = "spec.cidrs"
-        if (len(old_cidrs), len(cidrs)) != (1, 2) and len(old_cidrs) != len(cidrs):
-            return [invalid_value(path, cidrs or None, IMMUTABLE_MSG)]
-        errors = [
-            invalid_value(f"{path}[{index}]", text, IMMUTABLE_MSG)
-            for index, (text, old_cidr) in enumerate(zip(cidrs, old_cidrs, strict=False))
-            if text != old_cidr
-        ]
-        return errors if len(old_cidrs) == len(cidrs) else errors + validate_service_cidr(obj["spec"])
+        return validate_service_cidr_update(obj["spec"], old["spec"])
 
 
 STRATEGIES: dict[tuple[str, str], Strategy] = {

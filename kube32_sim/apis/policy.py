@@ -18,6 +18,32 @@ from kube32_sim.apis.validation import (
 _BUDGET_COUNTS = ("disruptionsAllowed", "currentHealthy", "desiredHealthy", "expectedPods")
 
 
+def validate_disruption_budget(spec: JsonObject) -> list[FieldError]:
+    min_available = spec.get("minAvailable")
+    max_unavailable = spec.get("maxUnavailable")
+    errors: list[FieldError] = []
+    if min_available is not None and max_unavailable is not None:
+        formatted = {
+            "MinAvailable": min_available,
+            "Selector": format_selector(spec.get("selector")),
+            "MaxUnavailable": max_unavailable,
+            "UnhealthyPodEvictionPolicy": spec.get("unhealthyPodEvictionPolicy"),
+        }
+        errors.append(invalid_value("spec", formatted, "minAvailable and maxUnavailable cannot be both set"))
+    for field, value in (("minAvailable", min_available), ("maxUnavailable", max_unavailable)):
+        if value is not None:
+            errors += validate_int_or_percent(value, f"spec.{field}") + validate_max_100_percent(value, f"spec.{field}")
+    errors += validate_label_selector(spec.get("selector"), "spec.selector")
+    policy = spec.get("unhealthyPodEvictionPolicy")
+    policies = ("AlwaysAllow", "IfHealthyBudget")
+    return errors + validate_optional_enum(policy, policies, "spec.unhealthyPodEvictionPolicy")
+
+
+def validate_disruption_status(status: JsonObject) -> list[FieldError]:
+    errors = validate_conditions(status.get("conditions"), "status.conditions")
+    return errors + validate_non_negative(status, "status", *_BUDGET_COUNTS)
+
+
 class PodDisruptionBudgetStrategy(ConditionalUpdateStrategy):
     """Write strategy for PodDisruptionBudget objects."""
 
@@ -28,32 +54,10 @@ class PodDisruptionBudgetStrategy(ConditionalUpdateStrategy):
         return True
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
-        spec = obj["spec"]
-        min_available = spec.get("minAvailable")
-        max_unavailable = spec.get("maxUnavailable")
-        errors: list[FieldError] = []
-        if min_available is not None and max_unavailable is not None:
-            formatted = {
-                "MinAvailable": min_available,
-                "Selector": format_selector(spec.get("selector")),
-                "MaxUnavailable": max_unavailable,
-                "UnhealthyPodEvictionPolicy": spec.get("unhealthyPodEvictionPolicy"),
-            }
-            errors.append(invalid_value("spec", formatted, "minAvailable and maxUnavailable cannot be both set"))
-        for field, value in (("minAvailable", min_available), ("maxUnavailable", max_unavailable)):
-            if value is not None:
-                errors += validate_int_or_percent(value, f"spec.{field}") + validate_max_100_percent(
-                    value, f"spec.{field}"
-                )
-        errors += validate_label_selector(spec.get("selector"), "spec.selector")
-        policy = spec.get("unhealthyPodEvictionPolicy")
-        policies = ("AlwaysAllow", "IfHealthyBudget")
-        return errors + validate_optional_enum(policy, policies, "spec.unhealthyPodEvictionPolicy")
+        return validate_disruption_budget(obj["spec"])
 
     def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
-        status = obj.get("status") or {}
-        errors = validate_conditions(status.get("conditions"), "status.conditions")
-        return errors + validate_non_negative(status, "status", *_BUDGET_COUNTS)
+        return validate_disruption_status(obj.get("status") or {})
 
 
 STRATEGIES: dict[tuple[str, str], Strategy] = {("policy", "PodDisruptionBudget"): PodDisruptionBudgetStrategy()}

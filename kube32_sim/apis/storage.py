@@ -83,6 +83,19 @@ def _validate_topology(expression: JsonObject, path: str) -> list[FieldError]:
     return errors + validate_format(key, names.validate_qualified_name, f"{path}.key")
 
 
+def validate_storage_class_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
+    parameters = dict(sorted((new.get("parameters") or {}).items())) or None  # Go prints maps in key order.
+    errors = validate_immutable(parameters, old.get("parameters") or None, "parameters")
+    for field in ("provisioner", "reclaimPolicy", "volumeBindingMode"):
+        errors += validate_immutable(new.get(field), old.get(field), field)
+    return errors
+
+
+def validate_volume_attributes_class_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
+    changed = [field for field in ("driverName", "parameters") if new.get(field) != old.get(field)]
+    return [forbidden_field(field, f"updates to {field} are forbidden.") for field in changed]
+
+
 _ONE_SOURCE_MSG = "must specify exactly one of inlineVolumeSpec and persistentVolumeName"
 
 
@@ -106,6 +119,19 @@ def _validate_attachment_source(source: JsonObject, path: str) -> list[FieldErro
     if volume is None:
         return [required(path, _ONE_SOURCE_MSG)]
     return [] if volume else [required(f"{path}.persistentVolumeName", "must specify non empty persistentVolumeName")]
+
+
+def validate_attachment_status(status: JsonObject) -> list[FieldError]:
+    errors: list[FieldError] = []
+    if _count_total_bytes(status.get("attachmentMetadata") or {}) > _MAX_BYTES:
+        errors.append(too_long("status.attachmentMetadata", _MAX_BYTES))
+    for field in ("attachError", "detachError"):
+        error = status.get(field) or {}
+        path = f"status.{field}"
+        if names.count_utf8_bytes(error.get("message", "")) > _MAX_ERROR_LENGTH:
+            errors.append(too_long(f"{path}.message", _MAX_BYTES))
+        errors += validate_non_negative(error, path, "errorCode", detail=names.format_range_error(0, 2**31 - 1))
+    return errors
 
 
 def validate_attachment_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
@@ -160,9 +186,31 @@ def _validate_topology_keys(keys: list[str], path: str) -> list[FieldError]:
     return errors
 
 
+def validate_csi_node_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
+    """Reject changes to a registered driver, except to its allocatable volume count."""
+    old_drivers = {driver.get("name"): driver for driver in old.get("drivers") or ()}
+    errors: list[FieldError] = []
+    for driver in new.get("drivers") or ():
+        previous = old_drivers.get(driver.get("name"))
+        if previous is not None and _get_immutable_driver_fields(driver) != _get_immutable_driver_fields(previous):
+            errors.append(
+                invalid_value(
+                    "spec.drivers", {**_get_immutable_driver_fields(driver), "Allocatable": None}, IMMUTABLE_MSG
+                )
+            )
+    return errors
+
+
 def _get_immutable_driver_fields(driver: JsonObject) -> JsonObject:
     fields = (("Name", "name"), ("NodeID", "nodeID"))
     return {go_name: driver.get(field, "") for go_name, field in fields} | {"TopologyKeys": driver.get("topologyKeys")}
+
+
+def validate_csi_storage_capacity_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
+    topology = new.get("nodeTopology")
+    previous = old.get("nodeTopology")
+    errors = validate_immutable(topology, previous, "nodeTopology", format_selector(topology))
+    return errors + validate_immutable(new.get("storageClassName"), old.get("storageClassName"), "storageClassName")
 
 
 class StorageClassStrategy(Strategy):
@@ -183,13 +231,7 @@ class StorageClassStrategy(Strategy):
         return errors + _validate_topologies(obj.get("allowedTopologies") or ())
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
-        parameters = dict(sorted((obj.get("parameters") or {}).items())) or None  # Go prints maps in key order.
-        errors = self.validate(obj, context) + validate_immutable(
-            parameters, old.get("parameters") or None, "parameters"
-        )
-        for field in ("provisioner", "reclaimPolicy", "volumeBindingMode"):
-            errors += validate_immutable(obj.get(field), old.get(field), field)
-        return errors
+        return self.validate(obj, context) + validate_storage_class_update(obj, old)
 
     def get_warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         return node_labels.get_topology_warnings(obj.get("allowedTopologies") or ())
@@ -208,10 +250,7 @@ class VolumeAttributesClassStrategy(Strategy):
         return errors
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
-        changed = [field for field in ("driverName", "parameters") if obj.get(field) != old.get(field)]
-        return self.validate(obj, context) + [
-            forbidden_field(field, f"updates to {field} are forbidden.") for field in changed
-        ]
+        return self.validate(obj, context) + validate_volume_attributes_class_update(obj, old)
 
 
 class VolumeAttachmentStrategy(ConditionalUpdateStrategy):
@@ -235,17 +274,7 @@ class VolumeAttachmentStrategy(ConditionalUpdateStrategy):
         return errors + validate_attachment_update(obj["spec"], old["spec"])
 
     def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
-        status = obj.get("status") or {}
-        errors: list[FieldError] = []
-        if _count_total_bytes(status.get("attachmentMetadata") or {}) > _MAX_BYTES:
-            errors.append(too_long("status.attachmentMetadata", _MAX_BYTES))
-        for field in ("attachError", "detachError"):
-            error = status.get(field) or {}
-            path = f"status.{field}"
-            if names.count_utf8_bytes(error.get("message", "")) > _MAX_ERROR_LENGTH:
-                errors.append(too_long(f"{path}.message", _MAX_BYTES))
-            errors += validate_non_negative(error, path, "errorCode", detail=names.format_range_error(0, 2**31 - 1))
-        return errors
+        return validate_attachment_status(obj.get("status") or {})
 
 
 class CsiDriverStrategy(ConditionalUpdateStrategy):
@@ -326,18 +355,7 @@ class CsiNodeStrategy(ConditionalUpdateStrategy):
         return errors
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
-        """Reject changes to a registered driver, except to its allocatable volume count."""
-        old_drivers = {driver.get("name"): driver for driver in old["spec"].get("drivers") or ()}
-        errors = self.validate(obj, context)
-        for driver in obj["spec"].get("drivers") or ():
-            previous = old_drivers.get(driver.get("name"))
-            if previous is not None and _get_immutable_driver_fields(driver) != _get_immutable_driver_fields(previous):
-                errors.append(
-                    invalid_value(
-                        "spec.drivers", {**_get_immutable_driver_fields(driver), "Allocatable": None}, IMMUTABLE_MSG
-                    )
-                )
-        return errors
+        return self.validate(obj, context) + validate_csi_node_update(obj["spec"], old["spec"])
 
 
 class CsiStorageCapacityStrategy(Strategy):
@@ -353,12 +371,7 @@ class CsiStorageCapacityStrategy(Strategy):
         return errors + (validate_non_negative_quantity(capacity, "capacity") if capacity is not None else [])
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
-        topology = obj.get("nodeTopology")
-        previous = old.get("nodeTopology")
-        errors = self.validate(obj, context) + validate_immutable(
-            topology, previous, "nodeTopology", format_selector(topology)
-        )
-        return errors + validate_immutable(obj.get("storageClassName"), old.get("storageClassName"), "storageClassName")
+        return self.validate(obj, context) + validate_csi_storage_capacity_update(obj, old)
 
     def get_warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         return node_labels.get_selector_warnings(obj.get("nodeTopology"), "nodeTopology")

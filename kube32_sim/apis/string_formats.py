@@ -147,7 +147,11 @@ def _is_valid_date(text: str) -> bool:
     if match is None:
         return False
     year, month, day = map(int, match.groups())
-    return can_parse(date, year or 4, month, day)  # Go accepts year 0, which is a leap year
+    try:
+        date(year or 4, month, day)  # Go accepts year 0, which is a leap year
+    except ValueError:
+        return False
+    return True
 
 
 def _is_date_time(text: str) -> bool:

@@ -147,13 +147,13 @@ def _build_map_shape(field_schema: JsonObject) -> Shape:
 
 
 def _build_list_shape(field_schema: JsonObject) -> Shape:
-    kind = field_schema.get("x-kubernetes-list-type")
+    kind = schema.get_list_type(field_schema)
     item = field_schema.get("items") or {}
     if kind == "set":
         return Shape(SET, item=compile_shape(item))
     if kind != "map":
         return Shape(LEAF, expected_type="list", item=compile_shape(item))
-    keys = tuple(field_schema.get("x-kubernetes-list-map-keys", ()))
+    keys = schema.get_list_map_keys(field_schema)
     properties = schema.resolve_ref(item).get("properties", {})
     defaults = {}
     for name in keys:

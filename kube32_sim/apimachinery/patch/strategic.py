@@ -108,13 +108,13 @@ def lookup_patch_meta(key: str) -> Mapping[str, PatchMeta]:
 
 
 def _parse_patch_meta(field_schema: JsonObject) -> PatchMeta:
-    strategies = field_schema.get("x-kubernetes-patch-strategy", "").split(",")
+    strategies = schema.get_patch_strategies(field_schema)
     value_schema = field_schema.get("items") or field_schema.get("additionalProperties") or field_schema
     return PatchMeta(
         key=schema.get_ref_key(value_schema) or "",
         merge="merge" in strategies,
         replace="replace" in strategies,
-        merge_key=field_schema.get("x-kubernetes-patch-merge-key", ""),
+        merge_key=schema.get_patch_merge_key(field_schema) or "",
     )
 
 

@@ -7,7 +7,7 @@ from kube32_sim.apimachinery.errors import FieldError, duplicate, forbidden_fiel
 from kube32_sim.apimachinery.quantity import parse
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.names import validate_label_value, validate_qualified_name
-from kube32_sim.apis.core.pod.validation.formatting import to_go_struct
+from kube32_sim.apis.core.pod.validation import formatting
 from kube32_sim.apis.core.pod.validation.resources import validate_quantity
 from kube32_sim.apis.core.pod.validation.scheduling import TAINT_EFFECTS
 from kube32_sim.apis.ip_validation import get_cidr_warnings, parse_cidr_sloppy, validate_cidr
@@ -44,7 +44,7 @@ def validate_node_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
     for index, address in enumerate(status.get("addresses") or ()):
         key = (address.get("type", ""), address.get("address", ""))
         if key in seen:
-            errors.append(duplicate(f"status.addresses[{index}]", to_go_struct(address, "Type Address")))
+            errors.append(duplicate(f"status.addresses[{index}]", formatting.to_go_node_address(address)))
         seen.add(key)
     errors += _validate_pod_cidrs_update(spec.get("podCIDRs") or [], old_spec.get("podCIDRs") or [])
     if old_spec.get("providerID") and spec.get("providerID", "") != old_spec["providerID"]:
@@ -121,7 +121,7 @@ def _validate_taints(taints: Sequence[JsonObject], path: str) -> list[FieldError
             errors.append(invalid_value(f"{item_path}.value", value, ";".join(reasons)))
         errors += validate_enum(taint.get("effect"), TAINT_EFFECTS, f"{item_path}.effect")
         if (key, effect) in seen:
-            error = duplicate(item_path, to_go_struct(taint, "Key Value Effect", "TimeAdded"))
+            error = duplicate(item_path, formatting.to_go_taint(taint))
             text = f"{error.message}: taints must be unique by key and effect pair"
             errors.append(FieldError(error.reason, item_path, text))
         seen.add((key, effect))

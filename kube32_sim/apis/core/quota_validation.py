@@ -233,9 +233,8 @@ def _validate_quantities(values: JsonObject, path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     for name in sorted(values):
         subpath = f"{path}[{name}]"
-        errors += _validate_quota_name(name, subpath) + validate_quantity(
-            name, quantity.parse(str(values[name])), subpath
-        )
+        errors += _validate_quota_name(name, subpath)
+        errors += validate_quantity(name, quantity.parse(str(values[name])), subpath)
     return errors
 
 

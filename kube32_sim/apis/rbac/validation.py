@@ -61,7 +61,9 @@ def validate_binding(obj: JsonObject, namespaced: bool) -> list[FieldError]:
     """Validate the roleRef and subjects of a binding."""
     reference = obj.get("roleRef") or {}
     group, kind, name = (reference.get(field, "") for field in ("apiGroup", "kind", "name"))
-    errors = validate_optional_enum(group, (GROUP,), "roleRef.apiGroup")
+    errors: list[FieldError] = []
+    if group != GROUP:
+        errors.append(not_supported("roleRef.apiGroup", group, (GROUP,)))
     kinds = ("Role", "ClusterRole") if namespaced else ("ClusterRole",)
     errors += validate_optional_enum(kind, kinds, "roleRef.kind")
     errors += validate_required(name, names.validate_path_segment, "roleRef.name")
@@ -82,7 +84,8 @@ def _validate_subject(subject: JsonObject, namespaced: bool, path: str) -> list[
         if not namespaced and not subject.get("namespace"):
             errors.append(required(f"{path}.namespace"))
     elif kind in ("User", "Group"):
-        errors += validate_optional_enum(group, (GROUP,), f"{path}.apiGroup")
+        if group != GROUP:
+            errors.append(not_supported(f"{path}.apiGroup", group, (GROUP,)))
     else:
         errors.append(not_supported(f"{path}.kind", kind, ("ServiceAccount", "User", "Group")))
     return errors

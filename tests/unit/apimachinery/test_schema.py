@@ -29,17 +29,26 @@ def test_missing_data_file_is_reported_with_a_remedy(tmp_path: Path, monkeypatch
 )
 def test_kind_maps_to_definition_key(gvk: tuple[str, str, str], key: str | None) -> None:
     assert schema.find_definition_key(*gvk) == key
+    assert schema.is_registered(*gvk) is (key is not None)
 
 
 def test_map_list_exposes_keys_and_patch_strategy() -> None:
     containers = schema.get_definition(POD_SPEC)["properties"]["containers"]
     assert schema.get_json_type(containers) == "array"
-    assert containers["x-kubernetes-list-type"] == "map"
-    assert containers["x-kubernetes-list-map-keys"] == ["name"]
-    assert containers["x-kubernetes-patch-merge-key"] == "name"
-    assert containers["x-kubernetes-patch-strategy"] == "merge"
+    assert schema.get_list_type(containers) == "map"
+    assert schema.get_list_map_keys(containers) == ("name",)
+    assert schema.get_patch_merge_key(containers) == "name"
+    assert schema.get_patch_strategies(containers) == {"merge"}
     volumes = schema.get_definition(POD_SPEC)["properties"]["volumes"]
-    assert volumes["x-kubernetes-patch-strategy"] == "merge,retainKeys"
+    assert schema.get_patch_strategies(volumes) == {"merge", "retainKeys"}
+
+
+def test_atomic_list_has_no_keys_or_patch_strategy() -> None:
+    args = schema.get_definition("io.k8s.api.core.v1.Container")["properties"]["args"]
+    assert schema.get_list_type(args) == "atomic"
+    assert schema.get_list_map_keys(args) == ()
+    assert schema.get_patch_merge_key(args) is None
+    assert schema.get_patch_strategies(args) == frozenset()
 
 
 def test_schema_references_resolve_to_definitions() -> None:

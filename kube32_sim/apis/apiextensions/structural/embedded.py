@@ -60,11 +60,13 @@ def drop_malformed_metadata(value: Any) -> None:
             del value[name]
     metadata = value.get("metadata")
     if isinstance(metadata, dict):
-        value["metadata"] = {
-            name: item for name, item in metadata.items() if can_parse(decode_value, {name: item}, OBJECT_META)
-        }
+        value["metadata"] = {name: item for name, item in metadata.items() if _is_decodable({name: item})}
     elif metadata is not None:
         del value["metadata"]
+
+
+def _is_decodable(metadata: JsonObject) -> bool:
+    return can_parse(decode_value, metadata, OBJECT_META)
 
 
 def validate_embedded_resource(value: Any, path: str) -> list[FieldError]:

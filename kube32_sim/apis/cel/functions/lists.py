@@ -1,7 +1,6 @@
 """CEL list functions: `kubernetes.lists`, cel-go's lists and sets, and the helpers that macros expand to."""
 
 from collections.abc import Callable, Sequence
-from functools import partial
 from itertools import pairwise
 from typing import Any
 
@@ -57,11 +56,18 @@ def _sum(values: list[Any], zero: Any = 0) -> Any:
     return kind(total)
 
 
-def _find_extreme(choose: Callable[[list[Any]], Any], values: list[Any]) -> Any:
+def _find_min(values: list[Any]) -> Any:
     _check_comparable(values)
     if not values:
-        raise ValueError(f"{choose.__name__} called on empty list")
-    return choose(values)
+        raise ValueError("min called on empty list")
+    return min(values)
+
+
+def _find_max(values: list[Any]) -> Any:
+    _check_comparable(values)
+    if not values:
+        raise ValueError("max called on empty list")
+    return max(values)
 
 
 def _find_index(values: list[Any], target: Any) -> int:
@@ -135,7 +141,7 @@ OVERLOADS: list[Overload] = [
     *(declare_method("sum", f"list_{name}_sum_{name}", (f"list<{kind}>",), kind, _sum) for name, kind in _SUMMABLE),
     *(
         declare_method(function, f"list_{name}_{function}_{name}", (f"list<{kind}>",), kind, implementation)
-        for function, implementation in (("min", partial(_find_extreme, min)), ("max", partial(_find_extreme, max)))
+        for function, implementation in (("min", _find_min), ("max", _find_max))
         for name, kind in _COMPARABLE
     ),
     declare_method("indexOf", "list_a_index_of_int", ("list<~A>", "~A"), "int", _find_index),

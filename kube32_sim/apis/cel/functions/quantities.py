@@ -1,6 +1,5 @@
 """The `kubernetes.quantity` CEL library for comparing and adding quantities such as `1.5Gi`."""
 
-from functools import partial
 from math import inf
 from typing import Any
 
@@ -42,8 +41,12 @@ def _as_float(value: OpaqueValue) -> float:
         return inf if nanos > 0 else -inf
 
 
-def _compare(left: OpaqueValue, right: OpaqueValue | int) -> int:
+def _compare(left: OpaqueValue, right: OpaqueValue) -> int:
     return (_to_nanos(left) > _to_nanos(right)) - (_to_nanos(left) < _to_nanos(right))
+
+
+def _get_sign(value: OpaqueValue) -> int:
+    return (_to_nanos(value) > 0) - (_to_nanos(value) < 0)
 
 
 _PAIR = (QUANTITY, QUANTITY)
@@ -51,7 +54,7 @@ _PAIR = (QUANTITY, QUANTITY)
 OVERLOADS: list[Overload] = [
     declare_function("quantity", "string_to_quantity", ("string",), QUANTITY, parse_quantity),
     declare_function("isQuantity", "is_quantity_string", ("string",), "bool", quantity.is_quantity),
-    declare_function("sign", "quantity_sign", (QUANTITY,), "int", partial(_compare, right=0)),
+    declare_function("sign", "quantity_sign", (QUANTITY,), "int", _get_sign),
     declare_method("isGreaterThan", "quantity_is_greater_than", _PAIR, "bool", lambda a, b: _compare(a, b) > 0),
     declare_method("isLessThan", "quantity_is_less_than", _PAIR, "bool", lambda a, b: _compare(a, b) < 0),
     declare_method("compareTo", "quantity_compare_to", _PAIR, "int", _compare),

@@ -3,7 +3,7 @@
 Fields have their Go names and order, and unset fields have Go's zero values.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
@@ -58,6 +58,23 @@ def to_go_security_context(security: Mapping[str, Any]) -> JsonObject:
         "SeccompProfile": to_go_seccomp_profile(security.get("seccompProfile")),
         "AppArmorProfile": to_go_struct(security.get("appArmorProfile"), "Type", "LocalhostProfile"),
     }
+
+
+def to_go_resource_claim(claim: Mapping[str, Any]) -> JsonObject | None:
+    return to_go_struct(claim, "Name", "ResourceClaimName ResourceClaimTemplateName")
+
+
+def to_go_taint(value: Mapping[str, Any]) -> JsonObject | None:
+    return to_go_struct(value, "Key Value Effect", "TimeAdded")
+
+
+def to_go_node_address(address: Mapping[str, Any]) -> JsonObject | None:
+    return to_go_struct(address, "Type Address")
+
+
+def to_go_node_addresses(values: Iterable[Mapping[str, Any]]) -> list[JsonObject | None]:
+    """Format the `podIPs` or `hostIPs` of a pod status."""
+    return [to_go_struct(value, "IP") for value in values]
 
 
 def to_go_node_selector_term(term: Mapping[str, Any]) -> JsonObject:

@@ -21,7 +21,7 @@ from kube32_sim.apimachinery.validation.names import (
     validate_dns1123_subdomain,
     validate_qualified_name,
 )
-from kube32_sim.apis.core.pod.validation.formatting import to_go_struct
+from kube32_sim.apis.core.pod.validation import formatting
 from kube32_sim.apis.validation import validate_format
 
 _CONTAINER_RESOURCES = frozenset(("cpu", "memory", "ephemeral-storage"))
@@ -213,8 +213,9 @@ def validate_pod_resource_claims(claims: Collection[JsonObject], path: str) -> l
         if len(sources) != 1:
             both_set = "at most one of `resourceClaimName` or `resourceClaimTemplateName` may be specified"
             none_set = "must specify one of: `resourceClaimName`, `resourceClaimTemplateName`"
-            formatted = to_go_struct(claim, "Name", "ResourceClaimName ResourceClaimTemplateName")
-            errors.append(invalid_value(subpath, formatted, both_set if sources else none_set))
+            errors.append(
+                invalid_value(subpath, formatting.to_go_resource_claim(claim), both_set if sources else none_set)
+            )
         for field in sources:
             errors += validate_format(claim[field], validate_dns1123_subdomain, f"{subpath}.{field}")
     return errors

@@ -190,19 +190,13 @@ def validate_pod_security(spec: JsonObject, path: str) -> list[FieldError]:
         return errors
     if sysctls := security.get("sysctls"):
         errors += _validate_sysctls(sysctls, spec, f"{subpath}.sysctls")
-    errors += validate_optional_enum(
-        security.get("fsGroupChangePolicy"), ("Always", "OnRootMismatch"), f"{subpath}.fsGroupChangePolicy"
-    )
+    errors += _validate_enum(security, "fsGroupChangePolicy", ("Always", "OnRootMismatch"), subpath)
     errors += _validate_seccomp(security.get("seccompProfile"), f"{subpath}.seccompProfile")
     errors += validate_windows_options(security.get("windowsOptions"), f"{subpath}.windowsOptions")
     errors += _validate_app_armor(security.get("appArmorProfile"), f"{subpath}.appArmorProfile")
-    errors += validate_optional_enum(
-        security.get("supplementalGroupsPolicy"), ("Merge", "Strict"), f"{subpath}.supplementalGroupsPolicy"
-    )
+    errors += _validate_enum(security, "supplementalGroupsPolicy", ("Merge", "Strict"), subpath)
     # MountOption needs the SELinuxMount feature gate, off in 1.36.
-    errors += validate_optional_enum(
-        security.get("seLinuxChangePolicy"), ("Recursive",), f"{subpath}.seLinuxChangePolicy"
-    )
+    errors += _validate_enum(security, "seLinuxChangePolicy", ("Recursive",), subpath)
     return errors
 
 
@@ -211,7 +205,7 @@ def validate_container_security(security: JsonObject, host_users: bool, path: st
     for field in ("runAsUser", "runAsGroup"):
         errors += validate_optional(security.get(field), validate_user_or_group_id, f"{path}.{field}")
     if "procMount" in security:
-        errors += validate_optional_enum(security.get("procMount"), ("Default", "Unmasked"), f"{path}.procMount")
+        errors += _validate_enum(security, "procMount", ("Default", "Unmasked"), path)
         if security["procMount"] == "Unmasked" and host_users:
             reason = "`hostUsers` must be false to use `Unmasked`"
             errors.append(invalid_value(f"{path}.procMount", "Unmasked", reason))
@@ -228,6 +222,10 @@ def validate_container_security(security: JsonObject, host_users: bool, path: st
                 errors.append(invalid_value(path, formatting.to_go_security_context(security), reason))
     errors += validate_windows_options(security.get("windowsOptions"), f"{path}.windowsOptions")
     return errors + _validate_app_armor(security.get("appArmorProfile"), f"{path}.appArmorProfile")
+
+
+def _validate_enum(parent: JsonObject, field: str, supported: tuple[str, ...], path: str) -> list[FieldError]:
+    return validate_optional_enum(parent.get(field), supported, f"{path}.{field}")
 
 
 def _validate_seccomp(profile: JsonObject | None, path: str) -> list[FieldError]:

@@ -16,7 +16,7 @@ from kube32_sim.apimachinery.validation.names import (
     validate_qualified_name,
     validate_user_or_group_id,
 )
-from kube32_sim.apis.core.pod.validation.formatting import to_go_struct
+from kube32_sim.apis.core.pod.validation import formatting
 from kube32_sim.apis.core.pod.validation.update import validate_annotation_changes
 from kube32_sim.apis.ip_validation import get_ip_warnings, is_dual_stack, validate_ip
 from kube32_sim.apis.validation import (
@@ -193,7 +193,7 @@ def _validate_addresses(addresses: Sequence[JsonObject], old: Sequence[JsonObjec
             errors += validate_ip(text, f"{path}[{index}]")
     if len(texts) > 2 or (len(texts) == 2 and not is_dual_stack(texts)):
         reason = "may specify no more than one IP for each IP family"
-        errors.append(invalid_value(path, [to_go_struct(item, "IP") for item in addresses], reason))
+        errors.append(invalid_value(path, formatting.to_go_node_addresses(addresses), reason))
     return errors
 
 

@@ -125,10 +125,14 @@ def _validate_deadline_update(new: int | None, old: int | None) -> list[FieldErr
 def _validate_toleration_changes(new: list[JsonObject], old: list[JsonObject]) -> list[FieldError]:
     """Allow only new tolerations and changes to `tolerationSeconds`."""
     path = "spec.tolerations"
-    comparable = [omit_fields(toleration, ["tolerationSeconds"]) for toleration in new]
-    if any(omit_fields(toleration, ["tolerationSeconds"]) not in comparable for toleration in old):
+    comparable = [_strip_toleration_seconds(toleration) for toleration in new]
+    if any(_strip_toleration_seconds(toleration) not in comparable for toleration in old):
         return [forbidden_field(path, "existing toleration can not be modified except its tolerationSeconds")]
     return validate_tolerations(new, path)
+
+
+def _strip_toleration_seconds(toleration: JsonObject) -> JsonObject:
+    return omit_fields(toleration, ["tolerationSeconds"])
 
 
 def _validate_gate_changes(new: Sequence[JsonObject], old: Sequence[JsonObject]) -> list[FieldError]:
