@@ -126,7 +126,7 @@ class CandidateIndex:
         request = pod.spec.request
         eligible = self._priority[:, 0] < priority
         if eligible.any():
-            eligible &= ~self._columns.get_static_rejections(request)
+            eligible &= self._columns.compute_static_feasibility_mask(request)
             if rules is not None:
                 eligible &= ~self._columns.compute_unresolvable_mask(rules)
         rows = np.flatnonzero(eligible)

@@ -1,6 +1,6 @@
 """Hold the state of a Kestrel run, and apply the decisions of `selection` and `preemption` to it."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from kube32_sim.kestrel.affinity import build_affinity_filter
@@ -30,20 +30,28 @@ class Cluster:
 
     def __init__(self, policy: SchedulingPolicy = KESTREL) -> None:
         self.policy = policy
-        self.bindings = Bindings(policy)
-        self.table = self.bindings.table
-        self.affinity = self.bindings.affinity
+        self._bindings = Bindings(policy)
+        self.table = self._bindings.table
+        self.affinity = self._bindings.affinity
         self.picker = NodePicker(self.table)
         self.pods: dict[str, Pod] = {}
         self.log: list[str] = []
         self.evictions = 0
-        self.pending = PendingPods()
+        self._pending = PendingPods()
         self._binds = 0
-        self._preemption = PreemptionEvaluator(self.bindings, self.picker)
+        self._preemption = PreemptionEvaluator(self._bindings, self.picker)
+
+    def get_pods_on_node(self, node: str) -> Mapping[str, Pod]:
+        """Return the pods bound to a node, by name."""
+        return self._bindings.get_pods_on_node(node)
+
+    def list_pending(self) -> list[Pod]:
+        """Return the evicted pods that are waiting for a node, by priority and then age."""
+        return self._pending.list_in_order()
 
     def add_node(self, node: Node) -> None:
-        self.bindings.put_node(node)
-        self.pending.record_freed_room(node)
+        self._bindings.put_node(node)
+        self._pending.record_freed_room(node)
 
     def submit(self, name: str, spec: PodSpec) -> SubmitResult | None:
         """Bind a new pod, preempting if necessary and allowed. Return None, changing nothing, if it cannot fit."""
@@ -66,17 +74,17 @@ class Cluster:
         if pod.node is not None:
             self._unbind(pod, pod.node)
         else:
-            self.pending.remove(pod)
+            self._pending.remove(pod)
         del self.pods[pod.name]
         self.log.append(f"delete {pod.name}")
 
     def retry_pending(self) -> list[tuple[str, str]]:
         """Try to schedule each pending pod without preemption, and return the new (pod, node) name pairs."""
         placed = []
-        for pod in self.pending.iter_attempts():
+        for pod in self._pending.iter_attempts():
             node = self.find_best_node(pod)
             if node is not None:
-                self.pending.remove(pod)
+                self._pending.remove(pod)
                 self._bind(pod, node)
                 placed.append((pod.name, node.name))
         return placed
@@ -92,14 +100,14 @@ class Cluster:
         if not pod.seq:
             self._binds += 1
             pod.seq = self._binds
-        self.bindings.bind(pod, node)
-        self.pending.record_change(pod)
+        self._bindings.bind(pod, node)
+        self._pending.record_change(pod)
         self.log.append(f"bind {pod.name} {node.name}")
 
     def _unbind(self, pod: Pod, node: Node) -> None:
-        self.bindings.unbind(pod)
-        self.pending.record_change(pod)
-        self.pending.record_freed_room(node)
+        self._bindings.unbind(pod)
+        self._pending.record_change(pod)
+        self._pending.record_freed_room(node)
 
     def _preempt(self, pod: Pod, node: Node, victims: Iterable[Pod]) -> tuple[Pod, ...]:
         """Evict the victims, bind the pod, and reschedule the victims without preemption. Return the victims."""
@@ -114,6 +122,6 @@ class Cluster:
             if new_node is not None:
                 self._bind(victim, new_node)
             else:
-                self.pending.add(victim)
+                self._pending.add(victim)
                 self.log.append(f"pending {victim.name}")
         return tuple(victims)

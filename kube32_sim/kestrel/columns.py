@@ -192,7 +192,7 @@ class NodeColumns:
 
     def _score_feasible_nodes(self, request: Request, affinity: AffinityFilter | None) -> IntArray:
         """Return each node's score, or INFEASIBLE_SCORE if a filter rejects it."""
-        rejected = self.get_static_rejections(request).copy()
+        rejected = self._get_static_rejections(request).copy()
         if affinity is not None:
             self._apply_affinity(rejected, affinity)
         for index, minimum, _ in request.checks:
@@ -231,7 +231,11 @@ class NodeColumns:
             reasons.update(affinity.find_rejection_reason(nodes[self.names[row]]) for row in np.flatnonzero(remaining))
         return Counter({reason: count for reason, count in reasons.items() if reason and count})
 
-    def get_static_rejections(self, request: Request) -> Mask:
+    def compute_static_feasibility_mask(self, request: Request) -> Mask:
+        mask: Mask = ~self._get_static_rejections(request)
+        return mask
+
+    def _get_static_rejections(self, request: Request) -> Mask:
         """Return the cached, read-only mask of nodes that fail a filter regardless of their pods."""
         key = request[2:]
         mask = self._static_masks.get(key)

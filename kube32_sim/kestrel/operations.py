@@ -147,7 +147,7 @@ class OperationRunner:
         if node is None:
             raise OperationError(NO_NODE)
         cpu, mem = (capacity - free for capacity, free in zip(node.capacity, node.free, strict=True))
-        return {"cpu_used": cpu, "mem_used": mem, "pods": sorted(self._cluster.bindings.get_pods_on_node(name))}
+        return {"cpu_used": cpu, "mem_used": mem, "pods": sorted(self._cluster.get_pods_on_node(name))}
 
     def list_events(self, count: Any) -> list[str]:
         if type(count) is not int or count < 0:
@@ -156,10 +156,13 @@ class OperationRunner:
         return log[max(0, len(log) - count) :]
 
     def list_pending(self) -> list[str]:
-        return [pod.name for pod in self._cluster.pending.list_in_order()]
+        return [pod.name for pod in self._cluster.list_pending()]
 
     def bulk_add_nodes(self, value: Any) -> int:
-        params = generator.parse_node_params(value)
+        try:
+            params = generator.parse_node_params(value)
+        except InvalidSpecError as error:
+            raise InvalidOperationError(INVALID_ARGUMENTS, str(error)) from None
         if _has_name_conflict(params.prefix, params.count, self._cluster.table.nodes):
             raise OperationError(NODE_EXISTS)
         _check_bulk_size(params.prefix, params.count, MAX_BULK_NODES)
@@ -181,7 +184,7 @@ class OperationRunner:
             "bound": bound,
             "unschedulable": params.count - bound,
             "evictions": cluster.evictions - evictions,
-            "pending": len(cluster.pending.list_in_order()),
+            "pending": len(cluster.list_pending()),
             "digest": compute_fingerprint(results),
             "final": compute_fingerprint(
                 (name, "-" if result == UNSCHEDULABLE else self.locate_pod(name)) for name, result in results

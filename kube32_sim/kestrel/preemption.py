@@ -146,28 +146,9 @@ class PreemptionEvaluator:
         ]
 
     def _select_victims_by_requests(self, pod: Pod, name: str) -> list[Pod]:
-        """Return the pods to evict from a node so that `pod` fits, considering only resource requests.
-
-        Return an empty list if evicting all lower-priority pods is not enough.
-        """
-        request = pod.spec.request
-        free = self._bindings.table.nodes[name].free
-        removed = []
-        for other in self._list_lower_priority_pods(pod, name):
-            removed.append(other)
-            free = _add_requests(free, other)
-            if fits(request, free):
-                break
-        else:
-            return []
-        victims = []
-        for other in reversed(removed):
-            remaining = _subtract_requests(free, other)
-            if fits(request, remaining):
-                free = remaining
-            else:
-                victims.append(other)
-        return victims
+        return select_victims_by_requests(
+            pod, self._bindings.table.nodes[name], self._list_lower_priority_pods(pod, name)
+        )
 
     def _select_victims_with_affinity(self, pod: Pod, name: str) -> list[Pod]:
         """Return the pods to evict from a node so that `pod` fits and all affinity rules are satisfied.
@@ -210,6 +191,31 @@ class PreemptionEvaluator:
     def _restore_affinity_counts(self, pods: Iterable[Pod], node: Node) -> None:
         for pod in pods:
             self._bindings.affinity.add(pod.affinity_info, node)
+
+
+def select_victims_by_requests(pod: Pod, node: Node, preemptible: Sequence[Pod]) -> list[Pod]:
+    """Return the pods to evict so that `pod` fits on `node`, considering only resource requests.
+
+    `preemptible` must be in victim selection order. The result is empty if evicting all of those pods is not enough.
+    """
+    request = pod.spec.request
+    free = node.free
+    removed = []
+    for other in preemptible:
+        removed.append(other)
+        free = _add_requests(free, other)
+        if fits(request, free):
+            break
+    else:
+        return []
+    victims = []
+    for other in reversed(removed):
+        remaining = _subtract_requests(free, other)
+        if fits(request, remaining):
+            free = remaining
+        else:
+            victims.append(other)
+    return victims
 
 
 def fits(request: Request, free: Amounts) -> bool:

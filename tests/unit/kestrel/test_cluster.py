@@ -34,17 +34,17 @@ def assert_consistent(cluster):
     used = {name: [0, 0] for name in cluster.table.nodes}
     for pod in cluster.pods.values():
         if pod.node is None:
-            assert pod in cluster.pending.list_in_order()
+            assert pod in cluster.list_pending()
             continue
-        assert cluster.bindings.get_pods_on_node(pod.node.name)[pod.name] is pod
+        assert cluster.get_pods_on_node(pod.node.name)[pod.name] is pod
         for index, amount in enumerate(pod.spec.request.amounts):
             used[pod.node.name][index] += amount
     for name, node in cluster.table.nodes.items():
         assert node.free == tuple(have - taken for have, taken in zip(node.capacity, used[name], strict=True))
-        bound_pods = cluster.bindings.get_pods_on_node(name).values()
+        bound_pods = cluster.get_pods_on_node(name).values()
         assert sorted(
             bound_pods, key=lambda pod: (pod.spec.priority, -pod.seq)
-        ) == cluster.bindings.list_pods_in_victim_order(name)
+        ) == cluster._bindings.list_pods_in_victim_order(name)
     hosts = {}
     for pod in cluster.pods.values():
         if pod.node is not None:
@@ -148,7 +148,7 @@ def test_crowded_node_does_not_grow_the_candidate_index_beyond_its_limit(monkeyp
     cluster.add_node(Node("crowded", "zone-0", {}, (), (30, 30), (30, 30)))
     for number in range(30):
         cluster.submit(f"tiny-{number}", spec(1))
-    index = candidates.CandidateIndex(cluster.bindings, cluster.picker.get_columns(spec(1).request))
+    index = candidates.CandidateIndex(cluster._bindings, cluster.picker.get_columns(spec(1).request))
     index._refresh()
     assert index._priority.shape == (40, 10)
 

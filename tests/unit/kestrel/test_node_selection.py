@@ -235,7 +235,7 @@ def test_requests_that_never_repeat_do_not_fill_the_caches(use_strategy):
     vectorized.refresh()
     for number in range(3000):
         picker.choose(request_for(0, number))
-        vectorized.get_static_rejections(request_for(1, 1)._replace(selector=(("disk", str(number)),)))
+        vectorized.compute_static_feasibility_mask(request_for(1, 1)._replace(selector=(("disk", str(number)),)))
     assert len(picker._stats) <= selection.MAX_TRACKED_REQUESTS
     assert len(vectorized._static_masks) <= columns.MAX_CACHED_MASKS
     assert len(vectorized._label_masks) <= columns.MAX_CACHED_MASKS
