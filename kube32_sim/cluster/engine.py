@@ -298,6 +298,10 @@ class Engine:
         streams = self.handler.streams
         return len(streams) if group_resource is None else streams.count_streams(group_resource)
 
+    def get_last_request_time(self) -> float:
+        """Return the `time.monotonic()` at which the last HTTP request arrived, or -inf if there has been none."""
+        return self.handler.last_request_time
+
     async def settle(
         self, *, quiet: str | float | timedelta | None = None, timeout: str | float | timedelta | None = None
     ) -> None:

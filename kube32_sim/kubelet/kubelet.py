@@ -181,7 +181,7 @@ class Kubelet:
         async def attempt() -> None:
             nonlocal last
             try:
-                last = await self._node.resume(await self._restore_pods()) if mode == "resume" else None
+                last = await self._resume() if mode == "resume" else None
                 if last is None:
                     await self._register(mode)
             except UnreachableError:
@@ -204,6 +204,9 @@ class Kubelet:
             self._manager.power_on(self._clock.now())
             free = self._pods.compute_allocatable()
         await self._node.register(free, may_create=mode in ("register", "resume"))
+
+    async def _resume(self) -> LastHeartbeats | None:
+        return await self._node.resume(await self._restore_pods())
 
     async def _restore_pods(self) -> Amounts:
         """Take over the pods that are already running on the node, and return the resources that they leave free."""

@@ -55,7 +55,7 @@ class SuiteCluster:
     @pytest.hookimpl(hookwrapper=True)
     def pytest_runtest_makereport(self, item: pytest.Item) -> Generator[None, Any]:
         report = (yield).get_result()
-        times = (entry.engine.handler.last_request_time for entry in item.config.stash[CLUSTERS])
+        times = (entry.engine.get_last_request_time() for entry in item.config.stash[CLUSTERS])
         setattr(report, HAS_REQUESTS, any(time >= 0 for time in times))
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
@@ -69,6 +69,6 @@ class SuiteCluster:
 
     def pytest_terminal_summary(self, terminalreporter: Any) -> None:
         has_failed_to_collect = not self._has_run_tests and "error" in terminalreporter.stats
-        has_requests = self._has_requests or self.cluster.engine.handler.last_request_time >= 0
+        has_requests = self._has_requests or self.cluster.engine.get_last_request_time() >= 0
         if (self._has_run_tests or has_failed_to_collect) and not has_requests:
             terminalreporter.write_line(NO_REQUESTS, yellow=True)

@@ -62,10 +62,15 @@ def plan_force_deletion(pod: JsonObject, cause: Cause, **status: object) -> Iter
         # The UID guards against a recreated pod of the same name.
         patch = {"metadata": {"uid": metadata["uid"]}, "status": status}
         yield Patch(PODS, metadata["namespace"], metadata["name"], patch, "status")
-    if not is_terminating(pod) or metadata.get("deletionGracePeriodSeconds") != 0:
+    if not _is_force_deleted(pod):
         yield Delete(
             PODS, metadata["namespace"], metadata["name"], metadata["uid"], grace_period_seconds=0, cause=cause
         )
+
+
+def _is_force_deleted(pod: JsonObject) -> bool:
+    """Return whether the pod is terminating with a grace period of zero."""
+    return is_terminating(pod) and pod["metadata"].get("deletionGracePeriodSeconds") == 0
 
 
 def plan_unscheduled_pod_cleanup(pod: JsonObject | None) -> ReconcileResult:

@@ -21,6 +21,15 @@ from kube32_sim.client.runtime.controller import Controller, Create, Delete, Lis
 DEFAULT_ACCOUNT = "default"
 
 
+def reconcile_service_account(namespace: JsonObject | None, account: JsonObject | None) -> ReconcileResult:
+    """Return a result that creates the default ServiceAccount if it is missing from an active namespace."""
+    if namespace is None or account is not None or "deletionTimestamp" in namespace["metadata"]:
+        return ReconcileResult()
+    name = namespace["metadata"]["name"]
+    obj = {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": DEFAULT_ACCOUNT, "namespace": name}}
+    return ReconcileResult((Create(SERVICE_ACCOUNTS, name, obj),))
+
+
 class ServiceAccountController(Controller):
     """Ensures that every namespace has a default ServiceAccount."""
 
@@ -33,12 +42,9 @@ class ServiceAccountController(Controller):
         return (metadata["namespace"],) if metadata["name"] == DEFAULT_ACCOUNT else ()
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
-        namespace = lister.get(NAMESPACES, "", key)
-        account = lister.get(SERVICE_ACCOUNTS, key, DEFAULT_ACCOUNT)
-        if namespace is None or account is not None or "deletionTimestamp" in namespace["metadata"]:
-            return ReconcileResult()
-        obj = {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": DEFAULT_ACCOUNT, "namespace": key}}
-        return ReconcileResult((Create(SERVICE_ACCOUNTS, key, obj),))
+        return reconcile_service_account(
+            lister.get(NAMESPACES, "", key), lister.get(SERVICE_ACCOUNTS, key, DEFAULT_ACCOUNT)
+        )
 
 
 def reconcile_token(secret: JsonObject | None, account: JsonObject | None, ca: str, key: SigningKey) -> ReconcileResult:

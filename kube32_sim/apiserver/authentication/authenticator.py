@@ -151,7 +151,7 @@ class Authenticator:
 
     Args:
         certificates: Client certificate authenticator, or None if certificates are not requested.
-        origins: Filter for browser origins, or None to allow all.
+        origins: Filter for browser origins.
     """
 
     def __init__(
@@ -164,13 +164,17 @@ class Authenticator:
         self._certificates = certificates
         self.origins = origins
 
+    def check_origin(self, request: web.BaseRequest) -> None:
+        """Raise a 403 ApiError if the request comes from a web page whose origin is not allowed."""
+        self.origins.check(request)
+
     def authenticate(self, request: web.BaseRequest) -> User:
         """Return the user who sent a request. As in upstream, a valid certificate takes precedence over a token.
 
         Raises:
             ApiError: 401 for invalid credentials, or 403 for a disallowed origin.
         """
-        self.origins.check(request)
+        self.check_origin(request)
         authorization = request.headers.get(hdrs.AUTHORIZATION) or _read_websocket_authorization(request)
         if self._certificates is None:
             return self._authenticate_token(authorization)

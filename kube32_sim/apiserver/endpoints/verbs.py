@@ -15,6 +15,7 @@ from kube32_sim.apimachinery.remote_command import RemoteCommands
 from kube32_sim.apimachinery.resources import ResourceType, Subresource
 from kube32_sim.apimachinery.serializer import negotiation
 from kube32_sim.apimachinery.serializer.field_validation import STRICT
+from kube32_sim.apimachinery.serializer.negotiation import NegotiatedFormat
 from kube32_sim.apimachinery.tables import parse_include_policy
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.caches import MAX_ENTRIES, MAX_KEY_LENGTH
@@ -173,6 +174,11 @@ class ResourceHandler:
         negotiation.check_transform(accepted, context.resource_type, is_list=is_list)
         return MetadataFormat(codec, accepted.version)
 
+    def _respond(
+        self, accepted: NegotiatedFormat, body: bytes, status: int = 200, warnings: Sequence[str] = ()
+    ) -> web.Response:
+        return build_response(body, status, accepted.content_type, warnings)
+
     def _respond_with_result(self, context: RequestContext, result: WriteResult) -> web.Response:
         response_format = self._select_format(context, is_list=False)
         status = 201 if result.created else 200
@@ -187,13 +193,13 @@ class ResourceHandler:
     ) -> web.Response:
         """Respond with an object of any kind. A Status is never converted to a Table or to metadata."""
         if context.accepted.form == "object" or obj["kind"] == "Status":
-            return build_response(orjson.dumps(obj), status, context.accepted.content_type, warnings)
+            return self._respond(context.accepted, orjson.dumps(obj), status, warnings)
         group, _, version = obj["apiVersion"].rpartition("/")
         resource_type = replace(
             bodies.build_body_type(group, version, obj["kind"]), columns=get_columns(group, obj["kind"])
         )
         body = self._select_format(context, is_list=False).encode_unstored(resource_type, obj)
-        return build_response(body, status, context.accepted.content_type, warnings)
+        return self._respond(context.accepted, body, status, warnings)
 
     async def _get(self, context: RequestContext) -> web.StreamResponse:
         await self._registry.wait_for_revision(options.parse_get_options(context.query))
@@ -206,7 +212,7 @@ class ResourceHandler:
         body = response_format.encode_object(context.resource_type, stored)
         if context.accepted is negotiation.DEFAULT_FORMAT:
             return web.Response(body=body, headers=CIMultiDict(JSON_HEADERS))
-        return build_response(body, 200, context.accepted.content_type)
+        return self._respond(context.accepted, body)
 
     def _parse_list_criteria(self, context: RequestContext) -> _ListCriteria:
         """Return what a list or deletecollection selects. Results are cached, because boards poll the same URL."""
@@ -229,9 +235,7 @@ class ResourceHandler:
         context.stale_reason = await self._registry.ensure_fresh(context.resource_type) or context.stale_reason
         if not context.resource_type.is_stored:
             page = await self._registry.virtual.list_page(context.resource_type, selection, opts.continue_)
-            return build_response(
-                response_format.encode_list(context.resource_type, page), 200, context.accepted.content_type
-            )
+            return self._respond(context.accepted, response_format.encode_list(context.resource_type, page))
         page = list_page(
             self._registry.store,
             context.resource_type,
@@ -247,9 +251,7 @@ class ResourceHandler:
         if context.resource_type.converter is not None:
             page = await convert_page(context.resource_type, selection, page)
         if board_requests.is_list_chunked(context, page):
-            response = build_response(
-                response_format.encode_list(context.resource_type, page), 200, context.accepted.content_type
-            )
+            response = self._respond(context.accepted, response_format.encode_list(context.resource_type, page))
             await encode_response(context.request, response)
             return board_requests.ChunkedResponse(response)
         headers = context.build_stream_headers()
@@ -457,9 +459,7 @@ class ResourceHandler:
             page = await convert_page(resource_type, selection, page)
         await self._registry.delete_collection(context.to_write_request(), page.items, opts)
         page = replace(page, revision=self._registry.store.revision)
-        return build_response(
-            response_format.encode_list(resource_type, page), 200, context.accepted.content_type, context.warnings
-        )
+        return self._respond(context.accepted, response_format.encode_list(resource_type, page), 200, context.warnings)
 
     async def _handle_subresource(self, context: RequestContext, accept: str) -> web.StreamResponse:
         name = context.info.subresource

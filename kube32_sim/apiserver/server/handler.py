@@ -238,7 +238,7 @@ class ApiHandler:
         path, query, info, attributes = _parse_request_line(f"{request.method} {request.rel_url.raw_path_qs}")
         holder.info = info
         if info.kind == "other" and is_ui_path(path):
-            self.authenticator.origins.check(request)
+            self.authenticator.check_origin(request)
             return serve_file(request, path, self._cluster_id)
         is_public = info.kind in ("health", "version")
         if (connection_denial := cast("Connection", request.protocol).denial) and not is_public:

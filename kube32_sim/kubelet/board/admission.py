@@ -144,16 +144,7 @@ class BoardLedger(ResourceLedger):
 
     @staticmethod
     def get_restore_sort_key(pod: JsonObject) -> tuple[int, str]:
-        """Return a sort key that orders running pods for restoring their resource grants, oldest first.
-
-        Pods that request GPIOs or ADC channels by count come last, so that they cannot take a pin or channel that
-        another pod requests by name. Pods that share an I2C bus come first, so that a request by count cannot take
-        that bus.
-        """
-        counted = read_claims(pod["spec"]).counts
-        is_last = any(name in counted for name in PIN_RESOURCES)
-        rank = 2 if is_last else 0 if I2C_DEVICE in get_annotations(pod) else 1
-        return rank, (pod.get("status") or {}).get("startTime") or ""
+        return get_grant_restore_sort_key(pod)
 
     def restore(self, pod: JsonObject) -> ResourceGrant:
         return self._allocate(pod, self._compute_memory_usage(pod["spec"]), read_claims(pod["spec"]), running=True)
@@ -233,6 +224,18 @@ class BoardLedger(ResourceLedger):
             i2c_device=allocator.i2c_device,
             shared_units=tuple(allocator.shared_units),
         )
+
+
+def get_grant_restore_sort_key(pod: JsonObject) -> tuple[int, str]:
+    """Return a sort key that orders running pods for restoring their resource grants, oldest first.
+
+    Pods that request GPIOs or ADC channels by count come last, so that they cannot take a pin or channel that another
+    pod requests by name. Pods that share an I2C bus come first, so that a request by count cannot take that bus.
+    """
+    counted = read_claims(pod["spec"]).counts
+    is_last = any(name in counted for name in PIN_RESOURCES)
+    rank = 2 if is_last else 0 if I2C_DEVICE in get_annotations(pod) else 1
+    return rank, (pod.get("status") or {}).get("startTime") or ""
 
 
 def compute_board_usage(

@@ -76,14 +76,17 @@ class AttemptRuntime:
         if record.exit is not None or not sources.runs_program(spec, record):
             return
         if record.local_rule is None:
-            from kube32_sim.kubelet.runtime.scripts.program import ShellProgram
-
-            self._program = ShellProgram(self._owner, record, self.get_shell(), self)
+            self._program = self._create_shell_program()
         else:
             local_programs = self._owner.get_local_programs()
             assert local_programs is not None
             self._program = self.local_program = local_programs.create_program(self._owner, record, self)
         self._program.start()
+
+    def _create_shell_program(self) -> Program:
+        from kube32_sim.kubelet.runtime.scripts.program import ShellProgram
+
+        return ShellProgram(self._owner, self.record, self.get_shell(), self)
 
     def send_sigterm(self, time: float) -> None:
         """Signal the program at a Unix time. A later call replaces the time, and never repeats the signal."""

@@ -19,10 +19,21 @@ _SHAPE_SCALE = 10  # from a shape's scores to node scores
 
 def apply_plugin_args(profile: KubeSchedulerProfile, plugin: str, args: JsonObject, path: str) -> KubeSchedulerProfile:
     """Return `profile` with a plugin's decoded arguments. Raise ConfigError if they are invalid."""
-    if plugin == "VolumeBinding":
-        check_range(args.get("bindTimeoutSeconds", 0), 0, MAX_INT32, f"{path}.bindTimeoutSeconds")
-    if apply := _APPLY_BY_PLUGIN.get(plugin):
-        return apply(profile, args, path)
+    match plugin:
+        case "NodeResourcesFit":
+            return _apply_fit_args(profile, args, path)
+        case "NodeResourcesBalancedAllocation":
+            return _apply_balanced_allocation_args(profile, args, path)
+        case "NodeAffinity":
+            return _apply_node_affinity_args(profile, args, path)
+        case "InterPodAffinity":
+            return _apply_pod_affinity_args(profile, args, path)
+        case "PodTopologySpread":
+            return _apply_spread_args(profile, args, path)
+        case "DefaultPreemption":
+            return _apply_preemption_args(profile, args, path)
+        case "VolumeBinding":
+            check_range(args.get("bindTimeoutSeconds", 0), 0, MAX_INT32, f"{path}.bindTimeoutSeconds")
     return profile
 
 
@@ -144,13 +155,3 @@ def _apply_preemption_args(profile: KubeSchedulerProfile, args: JsonObject, path
         min_candidate_nodes_percentage=check_range(percentage, 0, 100, f"{path}.minCandidateNodesPercentage"),
         min_candidate_nodes_absolute=check_range(absolute, 0, MAX_INT32, f"{path}.minCandidateNodesAbsolute"),
     )
-
-
-_APPLY_BY_PLUGIN = {
-    "NodeResourcesFit": _apply_fit_args,
-    "NodeResourcesBalancedAllocation": _apply_balanced_allocation_args,
-    "NodeAffinity": _apply_node_affinity_args,
-    "InterPodAffinity": _apply_pod_affinity_args,
-    "PodTopologySpread": _apply_spread_args,
-    "DefaultPreemption": _apply_preemption_args,
-}

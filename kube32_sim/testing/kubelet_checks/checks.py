@@ -310,7 +310,7 @@ def _explain_missing_node(bench: Bench) -> CheckError:
             "retry after a connection error, and register again if the Node or the Lease returns 404; until then, "
             "select one check with --only, and reset the board for each",
         )
-    has_connected = bench.cluster.handler.last_request_time > -inf
+    has_connected = bench.cluster.get_last_request_time() > -inf
     if not has_connected and not bench.script.gets_url:
         return CheckError(
             "no request arrived, so no node registered",

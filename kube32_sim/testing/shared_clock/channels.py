@@ -25,8 +25,7 @@ _listeners: dict[int, str] = {}  # by file descriptor
 _connections: dict[int, str] = {}  # likewise; an entry stays after `close`, because `makefile` can keep a socket open
 
 
-def name_end(local: Any, peer: Any = "*") -> str:
-    """Name one end of a connection by its addresses or ports. Without a `peer`, name a listener."""
+def _name_end(local: Any, peer: Any = "*") -> str:
     return ">".join(str(address[1] if isinstance(address, tuple) else address) for address in (local, peer))
 
 
@@ -38,8 +37,12 @@ def list_own_ends() -> list[str]:
     return [*_listeners.copy().values(), *_connections.copy().values()]
 
 
+def name_listener(port: object) -> str:
+    return _name_end(port)
+
+
 def note_listener(listener: socket.socket) -> None:
-    _listeners[listener.fileno()] = name_end(listener.getsockname())
+    _listeners[listener.fileno()] = _name_end(listener.getsockname())
 
 
 def note_closing(connection: socket.socket) -> None:
@@ -51,7 +54,7 @@ def note_connection(connection: socket.socket, peer: Any) -> None:
     """Record a socket that has been accepted, has connected or has begun to, unless it leads to another host."""
     with suppress(OSError):  # The attempt has failed.
         if _is_local(local := connection.getsockname()):
-            _connections[connection.fileno()] = name_end(local, peer)
+            _connections[connection.fileno()] = _name_end(local, peer)
             send_without_delay(connection)
 
 
@@ -102,10 +105,10 @@ class Channel:
         if connection is not source:
             connection.detach()
         self.is_anonymous = local == self._peer == ""
-        is_listener = self._peer is None and name_end(local) in _listeners.copy().values()
+        is_listener = self._peer is None and _name_end(local) in _listeners.copy().values()
         self._is_internal = self.is_anonymous or is_listener
         if self._peer is not None and _is_local(self._peer):
-            self.far_ends = [name_end(self._peer), name_end(self._peer, local)]
+            self.far_ends = [_name_end(self._peer), _name_end(self._peer, local)]
 
     @property
     def is_loop_waker(self) -> bool:

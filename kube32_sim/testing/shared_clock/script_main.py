@@ -24,7 +24,7 @@ from kube32_sim.testing.isolation.guard import Guard
 from kube32_sim.testing.isolation.in_cluster import imitate_pod
 from kube32_sim.testing.isolation.user_clusters import UserClusters
 from kube32_sim.testing.shared_clock import stdlib
-from kube32_sim.testing.shared_clock.channels import list_own_ends, name_end
+from kube32_sim.testing.shared_clock.channels import list_own_ends, name_listener
 from kube32_sim.testing.shared_clock.failures import describe_failure, is_clean_exit
 from kube32_sim.testing.shared_clock.follower import AnsweringThread, FollowingTimeline
 from kube32_sim.testing.shared_clock.link import REPORTS_FILE, Launch, ReportKind, map_time
@@ -165,7 +165,7 @@ def _report_destinations(report: Report) -> None:
     @wraps(connect)
     def report_and_connect(connection: socket.socket, address: Any) -> None:
         is_tcp = isinstance(address, tuple) and connection.type == socket.SOCK_STREAM
-        if is_tcp and name_end(address[1]) not in list_own_ends():
+        if is_tcp and name_listener(address[1]) not in list_own_ends():
             report_once("destination", f"{address[0]}:{address[1]}")
         connect(connection, address)
 

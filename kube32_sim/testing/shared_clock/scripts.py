@@ -26,7 +26,7 @@ from kube32_sim.apimachinery.util.usage_errors import UsageValueError
 from kube32_sim.testing.clusters import excuse_closed_writes
 from kube32_sim.testing.isolation.plugin import ensure_isolation
 from kube32_sim.testing.options import add_warning
-from kube32_sim.testing.shared_clock.channels import name_end, send_without_delay
+from kube32_sim.testing.shared_clock.channels import name_listener, send_without_delay
 from kube32_sim.testing.shared_clock.driver import Driver
 from kube32_sim.testing.shared_clock.link import REPORTS_FILE, Launch, ReportKind, ScriptLink
 from kube32_sim.testing.shared_clock.sockets import open_socket_pair
@@ -191,7 +191,7 @@ class RunningScript:
                 self._fail_for_exit(text)
             case "destination":
                 self._first_destination = self._first_destination or text
-                self._has_found_test |= self._driver.is_shared([name_end(text.rpartition(":")[2])])
+                self._has_found_test |= self._driver.is_shared([name_listener(text.rpartition(":")[2])])
             case "missing-module":
                 self.missing_module = text
                 self._fail(text)

@@ -149,15 +149,13 @@ class DryRunScheduler:
     def _get_ledger(self, node: str) -> ResourceLedger | None:
         """Return a node's ledger, which starts with its existing pods, or None if the node admits every pod."""
         if node in self.kubelet_nodes and node not in self._ledgers:
-            from kube32_sim.kubelet.board.admission import BoardLedger
+            from kube32_sim.kubelet.board.admission import get_grant_restore_sort_key
             from kube32_sim.kubelet.platforms import select_platform
 
             node_type = find_node_type(self.kubelet_nodes[node])
             self._ledgers[node] = select_platform(node_type, self.rules).create_ledger() if node_type else None
             pods = self.existing_pods.get(node, ())
-            for pod in sorted(
-                pods, key=lambda pod: (not is_running(pod.obj), BoardLedger.get_restore_sort_key(pod.obj))
-            ):
+            for pod in sorted(pods, key=lambda pod: (not is_running(pod.obj), get_grant_restore_sort_key(pod.obj))):
                 self._grant(pod)
         return self._ledgers.get(node)
 

@@ -77,10 +77,7 @@ def load_kestrel(state: ClusterState, candidates: Sequence[CandidatePod]) -> Dry
     bound_objects = (
         _with_priority(pod, state) for pod in sorted(filter(_is_bound, state.pods), key=get_binding_sort_key)
     )
-    bound = [
-        TranslatedPod(f"pod {format_namespaced_name(pod)} on node {pod['spec']['nodeName']}", pod, translate(pod))
-        for pod in bound_objects
-    ]
+    bound = [TranslatedPod(_describe_bound_pod(pod), pod, translate(pod)) for pod in bound_objects]
     boards = {get_name(node): node for node in state.nodes if reports_free_resources(node)}
     nodes = {node.name: node for node, _ in translated_nodes}
     users = _find_pod_per_topology(new, bound)
@@ -182,11 +179,12 @@ def check_victim_order(state: ClusterState, placements: Iterable[Placement], war
 
 
 def _translate_candidate(pod: CandidatePod, translation: PodTranslation) -> TranslatedPod:
+    template = "spec.template" if pod.owner else ""
     return TranslatedPod(
         pod.source or f"pod {format_namespaced_name(pod.obj)}",
         pod.obj,
         translation,
-        "spec.template" if pod.owner else "",
+        template,
         pod.volume_paths,
     )
 
@@ -203,6 +201,10 @@ def _with_priority(pod: JsonObject, state: ClusterState) -> JsonObject:
 
 def _is_bound(pod: JsonObject) -> bool:
     return bool(pod["spec"].get("nodeName")) and not is_finished(pod)
+
+
+def _describe_bound_pod(pod: JsonObject) -> str:
+    return f"pod {format_namespaced_name(pod)} on node {pod['spec']['nodeName']}"
 
 
 def _format_problem(pod: TranslatedPod, problem: FieldProblem, remedy: str | None = None) -> str:

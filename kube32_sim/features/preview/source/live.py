@@ -73,10 +73,11 @@ class CapturedState:
         builder.listed.add(("Pod", ""))
         builder.warnings.add(Kind.NOT_CHECKED, self._denied_hints, reason="they cannot be read")
         for request, items in self._lists.items():
-            builder.add_list(request, map(StoredObject.copy_without_managed_fields, items))
+            builder.add_list(request, map(_decode, items))
         for plural in self._denied:
             builder.warnings.add(Kind.KIND_UNREADABLE, plural, error="you may not list them")
-        return builder.build(
-            list(map(StoredObject.copy_without_managed_fields, self.nodes)),
-            list(map(StoredObject.copy_without_managed_fields, self.pods)),
-        )
+        return builder.build(list(map(_decode, self.nodes)), list(map(_decode, self.pods)))
+
+
+def _decode(stored: StoredObject) -> JsonObject:
+    return stored.copy_without_managed_fields()
