@@ -73,7 +73,7 @@ _OTHER_REASONS = {
     ("Unschedulable", "FailedScheduling"): "it follows from a request or nodeSelector that no node satisfies",
     ("FailedMount",): "it follows from a volume whose ConfigMap, Secret or claim is missing",
     ("Unhealthy",): (
-        "to fail a probe on a Linux node, set spec.probes; a board runs no probes, so set spec.readyAfter "
+        "to fail a probe, set spec.probes; before firmware 0.2, a board runs no probes, so set spec.readyAfter "
         '(ready_after in set_behavior) to "forever" to keep its container unready'
     ),
 }
@@ -477,7 +477,8 @@ def build_definitions() -> dict[str, JsonObject]:
             "stopAfter": _describe_duration("Time from SIGTERM to exit, or forever. The grace period still applies."),
             "probes": describe_sim_ref(
                 "ContainerProbes",
-                "The results of the probes that the container defines. A board runs no probes; use readyAfter there.",
+                "The results of the probes that the container defines. Before firmware 0.2, a board runs no probes; "
+                "use readyAfter there.",
             ),
             "usage": describe_sim_ref("ContainerUsage", "The resources that the container uses while it runs."),
             "exec": describe_sim_ref_array(

@@ -611,8 +611,8 @@ class ClusterOperations:
             user: The ID or name of the image's user, which a Linux node checks for `runAsNonRoot`.
             ready_after: How long the container takes to become ready.
             stop_after: How long the container takes to exit after SIGTERM. This has no effect on a board.
-            probes: The results of the container's probes, such as `{"readiness": False}`. A board runs no probes, so
-                use `ready_after="forever"` to keep its container unready.
+            probes: The results of the container's probes, such as `{"readiness": False}`. Before firmware 0.2, a
+                board runs no probes, so use `ready_after="forever"` to keep its container unready.
             usage: What the Metrics API reports for the container, such as `{"cpu": "250m", "memory": "64Mi"}`.
             exec: Answers to exec, such as `[{"command": "pg_isready*", "stdout": "ok", "exit_code": 0}]`.
             http: Replies to HTTP requests, such as `[{"port": 8080, "path": "/health", "status": 200, "body": "ok"}]`.
