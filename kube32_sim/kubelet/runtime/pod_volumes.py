@@ -1,7 +1,8 @@
 """Keep track of the files in one pod's volumes."""
 
+from collections.abc import Iterable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from typing import Protocol
 
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
@@ -14,14 +15,20 @@ from kube32_sim.kubelet.runtime.volumes import (
     SHARED_MEMORY,
     PersistentVolumes,
     VolumeLocation,
+    WritableVolume,
     locate_volume,
 )
 
-if TYPE_CHECKING:
-    from kube32_sim.kubelet.runtime.local.manager import LocalPrograms
-
 # A log counts toward ephemeral storage only up to this size, at which upstream rotates and compresses it.
 MAX_LOG_FILE_BYTES = 10 << 20
+
+
+class HostVolumes(Protocol):
+    """The copies of volumes that local programs have on the host. See `LocalPrograms`."""
+
+    def update_volumes(self, uid: str) -> None: ...
+
+    def remove_volumes(self, volumes: Iterable[WritableVolume]) -> None: ...
 
 
 @dataclass(slots=True)
@@ -33,7 +40,7 @@ class PodVolumes:
     record: PodRecord
     features: RuntimeFeatures
     persistent: PersistentVolumes
-    local_programs: LocalPrograms | None
+    local_programs: HostVolumes | None
 
     def find_writable(self, name: str) -> VolumeLocation | None:
         """Return where the files of one of the pod's volumes are, or None if they come from API objects."""
