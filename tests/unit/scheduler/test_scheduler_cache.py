@@ -234,13 +234,13 @@ def test_nomination_reserves_nothing_without_preemption(cache):
     assert cache.table.nodes["n"].free[0] == 100 * 1024
 
 
-def test_age_of_victim_counts_from_its_nomination():
+def test_age_of_victim_counts_from_its_binding_and_not_from_its_nomination():
     cache = KestrelAlgorithm().cache
     cache.put_node(stored_node("n", allocatable=NODE_RESOURCES), 1)
     cache.put_pod(defaulted_pod("old", status={"nominatedNodeName": "n"}), 2)
     cache.put_pod(defaulted_pod("new", node_name="n"), 3)
     cache.put_pod(defaulted_pod("old", node_name="n"), 4)
-    assert [pod.name for pod in cache.bindings.list_pods_in_victim_order("n")] == ["default/new", "default/old"]
+    assert [pod.name for pod in cache.bindings.list_pods_in_victim_order("n")] == ["default/old", "default/new"]
 
 
 def test_kestrel_adds_reported_pods_to_capacity_once_node_is_a_board():
