@@ -8,7 +8,7 @@ from kube32_sim.apimachinery.group_resources import NODES
 from kube32_sim.apimachinery.meta import get_controller_of, get_name, get_nested
 from kube32_sim.apimachinery.output.commands import Commands
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.node_state import has_simulated_kubelet
+from kube32_sim.apis.core.node_state import has_simulated_kubelet, is_node_unknown
 from kube32_sim.apis.core.pod.state import is_finished, is_terminating, list_all_container_statuses
 from kube32_sim.apis.core.taints import compute_tolerated_seconds
 from kube32_sim.apis.sim.annotations import get_preemption
@@ -55,6 +55,7 @@ class PodAdvisor:
             remedies[:1] = ["; ".join([failed_pull, *remedies[:1]])]
         yield from remedies
         if may_list_nodes:
+            yield from self._explain_tied_pods(pods) if traits.keeps_tied_pods else ()
             # A misreported amount also makes a pod look too large for the board.
             yield from self._describe_misreported_nodes(pods)
             firmware = get_firmware(self.options.firmware)
@@ -79,6 +80,22 @@ class PodAdvisor:
                     f"pod {get_name(pod)} was preempted by pod {preemption.preemptor}, and waits for room on a node, "
                     "including any pins and buses that it names; Kestrel keeps a victim that has no controller, so "
                     "free some room, add a node, or delete the pod"
+                )
+
+    def _explain_tied_pods(self, pods: Sequence[JsonObject]) -> Iterator[str]:
+        """Yield a hint for each pod of a StatefulSet that stays on a lost or deleted node."""
+        for pod in pods:
+            name = pod["spec"].get("nodeName")
+            if not name or (get_controller_of(pod) or {}).get("kind") != "StatefulSet":
+                continue
+            node = self.registry.store.get(NODES, name)
+            if node is None or node.summarize(is_node_unknown):
+                command = self.commands.kubectl(
+                    "delete", "pod", "-n", pod["metadata"]["namespace"], get_name(pod), "--force", "--grace-period=0"
+                )
+                yield (
+                    f"kube32 never moves a StatefulSet's pod off a lost or deleted node; bring node {name} back, or, "
+                    f"if it is off for good and has no claim of the pod, run `{command}`"
                 )
 
     def explain_failed_pull(self, pods: Sequence[JsonObject]) -> str | None:

@@ -51,7 +51,9 @@ def list_dependents(store: Store, stored: StoredObject) -> list[StoredObject]:
     """Return the objects that an object owns, and the objects that they own. All are in the object's namespace."""
     children = store.list_by_owner(stored.uid)
     grandchildren = [item for child in children for item in store.list_by_owner(child.uid)]
-    return [item for item in (*children, *grandchildren) if item.namespace == stored.namespace]
+    # In kube32 0.2.0, a Deployment's pods are both its children and its grandchildren.
+    dependents = {item.uid: item for item in (*children, *grandchildren)}
+    return [item for item in dependents.values() if item.namespace == stored.namespace]
 
 
 def summarize(store: Store, kind: str, obj: JsonObject) -> str:

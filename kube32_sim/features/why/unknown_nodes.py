@@ -36,7 +36,7 @@ def describe_missing_ready_report(node: JsonObject, forecast: Forecast | None, *
 
 
 def describe_unreachable_pods(store: Store, pods: Iterable[JsonObject], forecast: Forecast | None) -> list[str]:
-    """Return a line for each unreachable node that has unfinished pods. In kube32, such pods still count as ready."""
+    """Return a line for each unreachable node that has unfinished pods. Before 0.2.0, kube32 leaves them ready."""
     names_by_node: dict[str, list[str]] = {}
     for pod in pods:
         if not is_finished(pod):

@@ -84,7 +84,7 @@ class Judge:
             return Verdict("done", "")
         if not endpoints and get_device_name(service):
             return Verdict("done", "Its Device has no driver pod, and may be idle.")
-        # kube32 leaves the pods of an unreachable node ready, although they cannot answer.
+        # The pods of an unreachable node may still count as ready, although they cannot answer.
         lost = [each.node for each in endpoints if each.node and each.node in self._unreachable_nodes]
         reachable = [each for each in endpoints if each.node not in self._unreachable_nodes] if lost else endpoints
         done = sum(each.serving for each in services.select_usable(service, reachable))
