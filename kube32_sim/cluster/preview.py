@@ -79,6 +79,7 @@ class PreviewControlPlane:
             journal=Journal(clock),
         )
         self.scheduler = build_scheduler(spec.algorithm)
+        self.scheduler.keeps_tied_pods = self._profile.traits.keeps_tied_pods
         api = build_in_process_api(
             self._options,
             self._profile,
@@ -293,4 +294,6 @@ def _create_autoscaler(context: ControllerContext) -> Controller:
     # Without metrics, an autoscaler only enforces its bounds. The default usage would make it scale to its minimum.
     # It must react at once, because a preview can end before the autoscaler's next period.
     create_reader = partial(create_usage_reader, only_declared=True)
-    return AutoscalerController(context.table, create_reader, lambda node: True, reacts_at_once=True)
+    return AutoscalerController(
+        context.table, create_reader, lambda node: True, rules=context.options.traits.workloads, reacts_at_once=True
+    )

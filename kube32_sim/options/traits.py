@@ -15,6 +15,7 @@ class Traits:
             for ready pods, failed pods are replaced, and DaemonSets honor taints. There are also StatefulSets,
             CronJobs and autoscalers.
         workloads: The settings of those controllers.
+        retries_slowly: A controller that may not create a pod doubles its delay each time, up to many minutes.
         times_nodes_by_lease: A node fails when its own Lease expires, and loses its taints when that is renewed.
         unbinds_lost_pods: The pods of a lost node return to Pending and keep their UIDs, instead of being deleted.
         keeps_tied_pods: The pod of a StatefulSet or DaemonSet stays on a lost or deleted node, until its kubelet has
@@ -29,6 +30,7 @@ class Traits:
     has_firmware: bool
     has_upstream_workloads: bool
     workloads: WorkloadRules = UPSTREAM_WORKLOADS
+    retries_slowly: bool
     times_nodes_by_lease: bool
     unbinds_lost_pods: bool
     keeps_tied_pods: bool
@@ -42,6 +44,7 @@ class Traits:
 KUBERNETES_TRAITS = Traits(
     has_firmware=False,
     has_upstream_workloads=True,
+    retries_slowly=True,
     times_nodes_by_lease=False,
     unbinds_lost_pods=False,
     keeps_tied_pods=False,
@@ -55,6 +58,7 @@ KUBERNETES_TRAITS = Traits(
 KUBE32_TRAITS = Traits(
     has_firmware=True,
     has_upstream_workloads=False,
+    retries_slowly=False,
     times_nodes_by_lease=True,
     unbinds_lost_pods=True,
     keeps_tied_pods=False,

@@ -65,6 +65,10 @@ class SchedulingAlgorithm(ABC):
         binds_on_creation: Its scheduler binds a pod in the write that creates it, and not in a later one.
         has_plugin_filters: It has filters and scores that `model.policy` does not describe. So callers must ask the
             algorithm, and must change a node by its object, because `SchedulerCache.restrict_node` lifts no cordon.
+        follows_linux_kubelet: It counts resources and host ports as a Linux kubelet does, which therefore admits every
+            pod that it places. It knows nothing of what a board charges.
+        breaks_ties_at_random: The scheduler that it imitates may choose any of the best nodes, whatever their names.
+        spreads_by_default: It spreads replicas over nodes and zones even if they do not ask for that.
     """
 
     name: ClassVar[str]
@@ -73,6 +77,9 @@ class SchedulingAlgorithm(ABC):
     honored_taint_effects: ClassVar[tuple[str, ...]] = ()
     binds_on_creation: ClassVar[bool] = True
     has_plugin_filters: ClassVar[bool] = False
+    follows_linux_kubelet: ClassVar[bool] = False
+    breaks_ties_at_random: ClassVar[bool] = False
+    spreads_by_default: ClassVar[bool] = False
 
     def __init__(self) -> None:
         self.cache = SchedulerCache(self.model)

@@ -6,18 +6,17 @@ import re
 from collections.abc import Sequence
 from dataclasses import replace
 
-from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.output.terminal import print_stderr
-from kube32_sim.apis.core.node_state import MEMORY_FREE_ANNOTATION, get_runs_as, list_constant_resources
+from kube32_sim.apis.core.node_state import get_runs_as
 from kube32_sim.client.kubeconfig import find_access
 from kube32_sim.client.manifests import Manifest, read_manifests
 from kube32_sim.client.references import DEFAULT_NAMESPACE
 from kube32_sim.features.preview.scheduling.profiles import choose_preview_profile, detect_profile, find_strict_conflict
 from kube32_sim.features.preview.source.reading import add_board_types, assume_pod_limits, read_cluster, read_file
+from kube32_sim.features.preview.source.release import Detection, detect_firmware
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Kind
 from kube32_sim.options import OptionError, ServeOptions, get_firmware
-from kube32_sim.options.firmware import RELEASE_0_1
 from kube32_sim.options.nodes import LINUX
 from kube32_sim.options.profiles import ProfileChoice, choose_profile
 
@@ -49,16 +48,19 @@ async def read_input(parsed: argparse.Namespace) -> tuple[ClusterState, list[Man
         )
     if parsed.board_file is not None:
         state = add_board_types(state, parsed.board_file)
+    # Detect the release first, because completing a Node overwrites its version.
+    detection = None if state.is_live and state.server_profile else detect_firmware(state)
     # The Nodes of a running simulator and of its snapshots already have kubelets.
     if not state.is_live and not state.server_profile and any(get_runs_as(node) is not None for node in state.nodes):
         from kube32_sim.features.preview.source.described_nodes import complete_nodes
 
-        state = complete_nodes(state, parsed.nodes, get_firmware(parsed.firmware))
+        firmware = detection.firmware if detection and not parsed.firmware else get_firmware(parsed.firmware)
+        state = complete_nodes(state, parsed.nodes, firmware)
     state.warnings.add(Kind.OTHER_CONTROLLERS, state.server_options.get("controllers") or ())
     parsed.profile = parsed.profile or _choose_scheduler(state)
     profile = choose_preview_profile(state, parsed.profile)
     _check_board_options(parsed, profile, state.server_profile)
-    parsed.firmware = parsed.firmware or _choose_firmware(profile, state)
+    parsed.firmware = parsed.firmware or _choose_firmware(profile, state, detection)
     if config is None and parsed.profile == "kubernetes" and "scheduler_config" in state.server_options:
         config = ServeOptions(scheduler_config=state.server_options["scheduler_config"]).scheduler_config
     if parsed.nodes and parsed.profile == "kubernetes":
@@ -86,18 +88,14 @@ def _choose_scheduler(state: ClusterState) -> str:
     return scheduler
 
 
-def _choose_firmware(profile: ProfileChoice, state: ClusterState) -> str:
-    """Return the firmware of a running simulator. For another source, detect a release, and print that choice."""
-    released = next(filter(list_constant_resources, state.nodes), None)
-    if (
-        released is None
-        or (state.is_live and state.server_profile)
-        or not profile.get_traits(state.firmware).has_firmware
-    ):
+def _choose_firmware(profile: ProfileChoice, state: ClusterState, detection: Detection | None) -> str:
+    """Return the detected firmware and print that choice, or else return the source's own."""
+    if detection is None or not profile.get_traits(state.firmware).has_firmware:
         return state.firmware.name
-    reason = f"node {get_name(released)} has the annotation {MEMORY_FREE_ANNOTATION}"
-    print_stderr(f"Using --firmware {RELEASE_0_1.name} because {reason}")
-    return RELEASE_0_1.name
+    name = detection.firmware.name
+    print_stderr(f"Using --firmware {name} because {detection.reason}")
+    state.warnings.add(Kind.NEWER_RELEASE, detection.newer_release or (), known=name)
+    return name
 
 
 def _is_count(nodes: str) -> bool:

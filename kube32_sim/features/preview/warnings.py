@@ -65,6 +65,11 @@ class Kind(Enum):
     POD_NOT_RECREATED = Definition(
         Severity.REASON, "pods without a controller", "pods without a controller are not recreated: {objects}"
     )
+    POD_STAYS = Definition(
+        Severity.REASON,
+        "the pods of StatefulSets",
+        "kube32 never moves a StatefulSet's pod off a lost board, so these pods wait for their board: {objects}",
+    )
     FAILURE_TOLERATED = Definition(
         Severity.REASON,
         "pods that stay on a failed node",
@@ -280,10 +285,15 @@ class Kind(Enum):
     NOT_SETTLED = Definition(
         Severity.UNCERTAIN, "an unfinished simulation", "the simulation did not settle within {limit} of simulated time"
     )
+    NEWER_RELEASE = Definition(
+        Severity.UNCERTAIN,
+        "a newer release of kube32",
+        "the cluster runs kube32 {objects}, but the newest rules that kube32-sim has are those of {known}",
+    )
     NO_BOARDS = Definition(
         Severity.UNCERTAIN,
         "nodes that are not boards",
-        "no boards found, and the kube32 profile ignores cpu, taints and affinity; use --profile kubernetes",
+        "no boards found, and the kube32 profile ignores {ignored}; use --profile kubernetes",
     )
     TOO_LARGE_FOR_BOARDS = Definition(Severity.UNCERTAIN, "pods that are too large", "{hint}")
     INVALID_OBJECT = Definition(Severity.UNCERTAIN, "ignored objects", "{problem}; {consequence}")

@@ -125,7 +125,8 @@ class NewPodChecks:
         The deletion of a pod wakes the real controller only if no pod remains, and a finished pod counts as one.
         """
         is_rollout = any(get_controller_of(old) != get_controller_of(pod) for old in predecessors)
-        if self._cluster.state.server_profile or not is_rollout:
+        keeps_finished_pods = not self._cluster.traits.workloads.deletes_finished_replicas
+        if self._cluster.state.server_profile or not is_rollout or not keeps_finished_pods:
             return
         deployment = self._find_deployment(workload)
         if deployment is None or get_nested(deployment, "spec.strategy.type") != "Recreate":

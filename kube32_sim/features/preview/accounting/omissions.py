@@ -54,9 +54,10 @@ def find_omission(cluster: ClusterCopy, stored: StoredObject) -> Omission | None
     node = stored.get_field_value("spec.nodeName")
     if stored.deleting and node in loaded.down_nodes:
         # A deleted pod on a node that is down stays Terminating until the node returns or is deleted. A ReplicaSet
-        # replaces it at once, but other controllers may create their replacement only then.
+        # usually replaces it at once, but other controllers may create their replacement only then.
         pod = stored.get_object()
-        is_replaced = (get_controller_of(pod) or {}).get("kind") in (None, "ReplicaSet")
+        kind = (get_controller_of(pod) or {}).get("kind")
+        is_replaced = kind is None or (kind == "ReplicaSet" and not cluster.traits.workloads.counts_terminating_pods)
         return None if is_replaced or is_tied_to_node(pod) else Omission.NODE_DOWN
     if stored.deleting:
         return Omission.OVERDUE if stored.uid in loaded.stuck_pods else None

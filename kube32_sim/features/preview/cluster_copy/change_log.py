@@ -17,7 +17,6 @@ from kube32_sim.features.preview.scheduling.node_results import NodeEvaluator, P
 from kube32_sim.kubelet.runtime.unsimulated import parse_start_notice
 from kube32_sim.scheduler.cache import PodInfo
 from kube32_sim.scheduler.interface import Decision, SchedulingAlgorithm
-from kube32_sim.scheduler.kubernetes.algorithm import KubernetesAlgorithm
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
 
@@ -59,7 +58,9 @@ def list_workload_pods(store: Store, owner: StoredObject) -> list[StoredObject]:
     if owner.group_resource == PODS.group_resource:
         return [owner]
     owned = [item for item in store.list_by_owner(owner.uid) if item.group_resource[1] in ("pods", "replicasets")]
-    return sorted((pod for item in owned for pod in list_workload_pods(store, item)), key=lambda pod: pod.key)
+    # In kube32 0.2.0, a Deployment owns each pod in both ways.
+    pods = {pod.key: pod for item in owned for pod in list_workload_pods(store, item)}
+    return [pods[key] for key in sorted(pods)]
 
 
 @dataclass(slots=True)
@@ -130,11 +131,6 @@ class ChangeLog:
     _unreplaced: dict[Workload, deque[str]] = field(default_factory=lambda: defaultdict(deque))
     _evaluator: NodeEvaluator | None = None
 
-    @property
-    def is_kube_scheduler(self) -> bool:
-        """Whether the algorithm is kube-scheduler's, which binds a pod only after its creation."""
-        return isinstance(self.algorithm, KubernetesAlgorithm)
-
     def record(self, emit: Emit) -> None:
         """Handle an event of a controller."""
         if emit.reason == "FailedAttachVolume":
@@ -201,7 +197,7 @@ class ChangeLog:
         if not decision.node and not decision.victims:
             # The kube32 scheduler tells the client why a standalone pod does not fit when the pod is created. Record
             # that first reason, because boards report different free amounts once the earlier pods have started.
-            if is_first and not self.is_kube_scheduler and get_controller_of(pod) is None:
+            if is_first and self.algorithm.binds_on_creation and get_controller_of(pod) is None:
                 self.refusals[info.uid] = self.evaluate(info, Decision(None, decision.message))
             return
         record = self.evaluate(info, decision)
@@ -234,7 +230,8 @@ class ChangeLog:
             record.tied = tuple(tied)
         if self.details and not self.algorithm.find_unsupported_reason(info):
             if self._evaluator is None:
-                self._evaluator = (PluginEvaluator if self.is_kube_scheduler else NodeEvaluator)(self.algorithm)
+                create_evaluator = PluginEvaluator if self.algorithm.has_plugin_filters else NodeEvaluator
+                self._evaluator = create_evaluator(self.algorithm)
             record.node_results = self._evaluator.evaluate(spec, node, self.limit)
             record.omitted = len(self.algorithm.cache.table.nodes) - len(record.node_results)
         return record

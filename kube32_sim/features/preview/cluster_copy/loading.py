@@ -410,7 +410,8 @@ class StateLoader:
     def _warn_about_storage_classes(self, manifest: Manifest, manifests: Iterable[Manifest]) -> None:
         creates_claims = _is_claim(manifest) or b'"volumeClaimTemplate' in orjson.dumps(manifest.obj, default=str)
         has_class = self._state.has_listed("StorageClass") or any(item.kind == "StorageClass" for item in manifests)
-        if creates_claims and not has_class:
+        needs_no_class = self._traits.has_firmware and self._state.firmware.scheduling.binds_local_claims
+        if creates_claims and not has_class and not needs_no_class:
             self._result.warnings.add(Kind.NO_STORAGE_CLASS, f"{manifest.kind}/{manifest.name}")
 
     def _is_declared(self, namespace: str, reference: Reference) -> bool:

@@ -25,7 +25,6 @@ from kube32_sim.features.preview.cluster_copy.stand_ins import build_twin
 from kube32_sim.features.preview.results import Workload
 from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS
 from kube32_sim.features.preview.warnings import Kind
-from kube32_sim.scheduler.kubernetes.algorithm import KubernetesAlgorithm
 
 _STORAGE_CAPACITIES = SCHEDULING_KINDS["CSIStorageCapacity"]
 _MAX_BATCHES = 8  # of pending pods for each new node, because each batch takes a pass of the scheduler
@@ -53,8 +52,8 @@ class ArrivalOrder(Enum):
 
 
 def fills_nodes_one_by_one(cluster: ClusterCopy) -> bool:
-    """Return whether the scheduler reacts to each new node. Other than kube-scheduler, they wait for a next pass."""
-    return cluster.profile.scheduler == KubernetesAlgorithm.name
+    """Return whether the scheduler reacts to each new node. One that binds on creation waits for its next pass."""
+    return not cluster.scheduler.algorithm.binds_on_creation
 
 
 async def add_nodes(

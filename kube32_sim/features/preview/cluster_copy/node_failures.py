@@ -6,6 +6,7 @@ remains in the cluster throughout. DaemonSet pods and static pods are lost with 
 
 from collections.abc import Collection, Iterable, Sequence
 
+from kube32_controllers.common.util.unbinding import is_tied_pod
 from kube32_controllers.upstream.node_lifecycle import TAINT_INTERVAL
 from kube32_controllers.upstream.node_zones import ZoneRateLimiter
 
@@ -30,6 +31,8 @@ async def fail_nodes(cluster: ClusterCopy, nodes: Collection[str]) -> list[str]:
     pods = list_movable_pods(cluster, nodes)
     await cluster.silence_kubelets(nodes)
     await _wait_for_recovery(cluster, nodes, pods)
+    if cluster.traits.keeps_tied_pods:
+        cluster.warnings.add(Kind.POD_STAYS, map(get_namespaced_name, filter(is_tied_pod, pods)))
     unevicted = _list_unevicted_pods(cluster, pods) if cluster.traits.limits_zone_evictions and len(nodes) > 1 else []
     cluster.warnings.add(Kind.EVICTIONS_STOPPED, unevicted)
     return unevicted
@@ -62,8 +65,9 @@ async def _wait_for_recovery(cluster: ClusterCopy, nodes: Collection[str], pods:
         else:
             cluster.warnings.add(Kind.EVICTIONS_STOPPED, get_namespaced_name(pod))
     # An evicted pod on a failed node stays Terminating, because no kubelet confirms that it has stopped. A ReplicaSet
-    # replaces it anyway. For the controllers that wait, delete it, as an administrator would.
-    for pod in pods:
+    # replaces it anyway. For the controllers that wait, delete it, as an administrator would. kube32 deletes such a pod
+    # itself, unless it keeps it on purpose.
+    for pod in pods if not cluster.traits.keeps_tied_pods else ():
         stored = cluster.store.get_by_uid(pod["metadata"]["uid"])
         if stored is not None and stored.deleting and _waits_for_deletion(cluster, pod):
             await cluster.store.delete(PODS, stored.key, lambda current: None)
@@ -73,7 +77,8 @@ async def _wait_for_recovery(cluster: ClusterCopy, nodes: Collection[str], pods:
         # A quota stops charging for a terminating pod when its grace period ends.
         grace_periods = (pod["spec"].get("terminationGracePeriodSeconds", 30) for pod in pods)
         await cluster.settle(min(max(grace_periods), MAX_TOLERATION) + RETRY_PERIOD)
-        cluster.warnings.add(Kind.QUOTA_DELAY, sorted(workload.display_name for workload in denied))
+        if cluster.traits.retries_slowly:
+            cluster.warnings.add(Kind.QUOTA_DELAY, sorted(workload.display_name for workload in denied))
     await cluster.settle()
 
 

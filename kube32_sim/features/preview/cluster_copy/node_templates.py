@@ -16,9 +16,15 @@ from kube32_sim.apimachinery.group_resources import (
 )
 from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.node_state import CONTROL_PLANE_LABEL, MEMORY_FREE_ANNOTATION, get_node_type_name
+from kube32_sim.apis.core.node_state import (
+    CONTROL_PLANE_LABEL,
+    MEMORY_FREE_ANNOTATION,
+    get_node_type_name,
+    reports_free_resources,
+)
 from kube32_sim.apis.core.pod.state import is_active
 from kube32_sim.apis.core.taints import REMOVAL_TAINTS
+from kube32_sim.apis.kube32.local_claims import STORAGE_MEDIUM
 from kube32_sim.apis.sim.annotations import BOARD_DEFINITION, RUNS_AS
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_mirror_pod, is_tied_to_node
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
@@ -28,7 +34,7 @@ from kube32_sim.features.preview.source.described_nodes import complete_node, in
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL
 
 # Kestrel counts a board's charges only if it is simulated, so a new node must keep `RUNS_AS`.
-_HARDWARE_ANNOTATIONS = (BOARD_DEFINITION, MEMORY_FREE_ANNOTATION, RUNS_AS)
+_HARDWARE_ANNOTATIONS = (BOARD_DEFINITION, MEMORY_FREE_ANNOTATION, RUNS_AS, STORAGE_MEDIUM)
 # These taints describe the health or the life cycle of one machine, not the kind of node.
 _TRANSIENT_TAINTS = (
     "node.kubernetes.io/",
@@ -114,6 +120,8 @@ def list_node_templates(
             rename_labels(labels, template.name, ""),
             node["spec"]["taints"],
             node["status"].get("allocatable"),
+            node["status"].get("images"),
+            get_annotations(node).get(STORAGE_MEDIUM),
             [(item["spec"]["driver"], len(item["spec"].get("devices") or ())) for item in template.slices],
             [container.get("resources") for pod in template.pods for container in pod["spec"]["containers"]],
             template.size[0],
@@ -166,11 +174,13 @@ def _reset_node(node: JsonObject) -> JsonObject:
     taints = [taint for taint in spec.get("taints") or () if not taint["key"].startswith(_TRANSIENT_TAINTS)]
     # A real node would get another range of the same size, and only the size matters to a preview.
     cidrs = {field: spec[field] for field in ("podCIDR", "podCIDRs") if field in spec}
+    # A board's images are the modules in its firmware, whereas a new machine has pulled none.
+    kept = ("capacity", "allocatable", "nodeInfo", *(["images"] if reports_free_resources(node) else []))
     return {
         "metadata": {"name": get_name(node), "labels": get_labels(node), "annotations": annotations},
         "spec": {"taints": taints, "providerID": spec.get("providerID", ""), **cidrs},
         "status": {
-            **{field: status[field] for field in ("capacity", "allocatable", "nodeInfo") if field in status},
+            **{field: status[field] for field in kept if field in status},
             "conditions": [{"type": "Ready", "status": "True"}],
         },
     }

@@ -55,7 +55,9 @@ def _report_initial_state(cluster: ClusterCopy) -> None:
     )
     warnings.extend((*cluster.state.warnings, *cluster.loaded.warnings))
     if cluster.profile.scheduler == "kube32" and not any(map(reports_free_resources, cluster.state.nodes)):
-        warnings.add(Kind.NO_BOARDS, map(get_name, cluster.state.nodes))
+        honors_constraints = cluster.state.firmware.scheduling.honors_constraints
+        ignored = "priorities, host ports and init containers" if honors_constraints else "cpu, taints and affinity"
+        warnings.add(Kind.NO_BOARDS, map(get_name, cluster.state.nodes), ignored=ignored)
     log = cluster.experiment.log
     keys = [stored.key for stored in cluster.scope.list_active(PODS) if stored.uid in log.decisions]
     keys += (record.latest.key for record in log.created.values() if not record.is_deleted)

@@ -14,6 +14,7 @@ from kube32_sim.apis.core.node_state import (
     reports_free_resources,
 )
 from kube32_sim.apis.core.pod.state import is_terminating
+from kube32_sim.apis.kube32.local_claims import STORAGE_MEDIUM
 from kube32_sim.apis.kube32.memory import RUNTIME_OVERHEAD
 from kube32_sim.apiserver.admission.plugins.wasm_overhead import set_overhead
 from kube32_sim.features.preview.scheduling.boards import find_node_type, is_running
@@ -64,6 +65,8 @@ def _report_again(state: ClusterState) -> list[JsonObject]:
             free = ledger.compute_allocatable(map(ledger.restore, running[get_name(node)]))
             builder = board.node_builder
             get_annotations(node).pop(MEMORY_FREE_ANNOTATION, None)
+            if medium := builder.build_annotations({}).get(STORAGE_MEDIUM):
+                node["metadata"].setdefault("annotations", {})[STORAGE_MEDIUM] = medium
             node.setdefault("status", {})["capacity"] = builder.format_resources(builder.node_type.compute_capacity())
             node["status"]["allocatable"] = builder.format_resources(builder.get_reported_amounts(free, node))
             node["metadata"]["resourceVersion"] = revision

@@ -12,7 +12,6 @@ from kube32_sim.apis.core.pod.state import is_ready
 from kube32_sim.features.preview.cluster_copy.pod_roles import fingerprint_pod, is_tied_to_node
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.questions.apply.containers import list_node_matches
-from kube32_sim.scheduler.kubernetes.algorithm import KubernetesAlgorithm
 from kube32_sim.storage.objects import StoredObject
 
 _WORD = re.compile(rb"[a-z0-9.-]+")
@@ -23,7 +22,7 @@ def fingerprint_nodes(cluster: ClusterCopy) -> dict[str, Hashable]:
 
     Only kube-scheduler chooses among equally good nodes at random. For the other schedulers, the names decide.
     """
-    if cluster.profile.scheduler != KubernetesAlgorithm.name or list_node_matches(cluster):
+    if not cluster.scheduler.algorithm.breaks_ties_at_random or list_node_matches(cluster):
         return {}
     store = cluster.store
     words: set[bytes] = set()

@@ -92,8 +92,9 @@ def find_node_type(node: JsonObject) -> NodeType | None:
     sizes = status.get("capacity") or status.get("allocatable") or {}
     if is_released := bool(list_constant_resources(node)):
         # Its allocatable memory is exactly what its pods can have, so the firmware must not resize it again.
+        # Without cores, the type counts as an imported one, which keeps its sizes under every other firmware too.
         sizes = sizes | (status.get("allocatable") or {})
-        node_type = replace(node_type, firmware=RELEASE_0_1)
+        node_type = replace(node_type, firmware=RELEASE_0_1, cores=0)
     memory, psram, card = (parse_amount(sizes.get(name)) for name in ("memory", PSRAM, CARD_RESOURCE))
     if is_released or memory != node_type.memory:
         node_type = replace(node_type, memory=memory, reserved=0, control_plane_reserved=0)

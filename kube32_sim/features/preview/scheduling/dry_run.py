@@ -16,7 +16,6 @@ from kube32_sim.kestrel.models import PodSpec, Request
 from kube32_sim.options.nodes import DEFAULT_KUBELET_RULES, KubeletRules
 from kube32_sim.scheduler.interface import SchedulingAlgorithm
 from kube32_sim.scheduler.kestrel.translation.unsupported import FieldProblem
-from kube32_sim.scheduler.kubernetes.algorithm import KubernetesAlgorithm
 
 if TYPE_CHECKING:
     from kube32_sim.kubelet.pods.ledger import ResourceLedger
@@ -73,9 +72,6 @@ class DryRunScheduler:
         self.policy = self.cache.model.policy
         self.resources = self.cache.model.resources
         self.kubelet_nodes = kubelet_nodes
-        # The kubernetes algorithm has filters that `policy` does not describe, so callers must ask the algorithm
-        # itself.
-        self.is_kube_scheduler = isinstance(algorithm, KubernetesAlgorithm)
         self.warnings = warnings
         self.list_existing = list_existing
         self._ledgers: dict[str, ResourceLedger | None] = {}
@@ -176,7 +172,7 @@ class DryRunScheduler:
     def override_node(self, obj: JsonObject) -> Iterator[None]:
         """Apply the cordon, taints and conditions of a modified Node until the block exits."""
         with self.cache.transaction():
-            if self.is_kube_scheduler:
+            if self.algorithm.has_plugin_filters:
                 self.cache.put_node(obj, get_revision(obj))
             else:
                 record = self.cache.model.read_node(obj)
@@ -211,7 +207,7 @@ def count_shortages(scheduler: DryRunScheduler, obj: JsonObject) -> dict[str, in
     """Count, per resource, the otherwise eligible nodes that have too little of it for a pod."""
     request = scheduler.get_request(obj)
     shortages = Counter[str]()
-    if isinstance(scheduler.algorithm, KubernetesAlgorithm):
+    if scheduler.algorithm.has_plugin_filters:
         by_node = scheduler.algorithm.list_shortages(scheduler.get_spec(obj))
         shortages.update(resource for name in scheduler.table.nodes for resource in by_node.get(name, ()))
         return dict(shortages.most_common())

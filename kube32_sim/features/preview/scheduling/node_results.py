@@ -15,7 +15,7 @@ from kube32_sim.kestrel.filters import (
 from kube32_sim.kestrel.models import Node, PodSpec, Request
 from kube32_sim.scheduler.cache import ResourceModel, needs_scheduling
 from kube32_sim.scheduler.interface import SchedulingAlgorithm
-from kube32_sim.scheduler.kubernetes.algorithm import KubernetesAlgorithm
+from kube32_sim.scheduler.plugin_algorithm import PluginAlgorithm
 from kube32_sim.scheduler.policy_algorithm import PolicyAlgorithm
 
 
@@ -93,9 +93,9 @@ class NodeEvaluator:
 
 
 class PluginEvaluator(NodeEvaluator):
-    """A `NodeEvaluator` for the kubernetes profile that also reports each scheduler plugin's score."""
+    """A `NodeEvaluator` for an algorithm with plugins that also reports each scheduler plugin's score."""
 
-    _algorithm: KubernetesAlgorithm
+    _algorithm: PluginAlgorithm
 
     def evaluate(self, spec: PodSpec, selected: str = "", limit: int = 0) -> tuple[NodeResult, ...]:
         nodes = self._algorithm.cache.table.nodes

@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.errors import ApiError, is_server_failure
 from kube32_sim.apimachinery.group_resources import CRD_KIND
 from kube32_sim.apimachinery.meta import get_labels, get_nested
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis import sim
+from kube32_sim.apis import kube32, sim
 from kube32_sim.apis.core.node_state import get_node_type_name, reports_free_resources
 from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
 from kube32_sim.client import CLOCKS, NODES, PODS, Resource, UnreachableError
@@ -198,6 +198,8 @@ async def read_cluster(
                 await _discover_and_list(client, builder, request)
             clock = await _read_clock(client, versions, has_profile=has_profile)
             options = read_options(clock)
+            is_real_kube32 = kube32.GROUP in versions and sim.GROUP not in versions
+            release = await _read_release(client) if is_real_kube32 else None
             # Strict kubelets check each pod's WebAssembly module, which is stored in a Blob.
             loads_modules = strict or options.get("strict")
             if loads_modules:
@@ -220,6 +222,7 @@ async def read_cluster(
         is_live=True,
         server_profile=choose_profile(system, settings.get(sim.SCHEDULER_LABEL)) if system else None,
         server_options=options,
+        server_release=release,
     )
 
 
@@ -271,6 +274,16 @@ async def _discover_groups(client: HttpClient) -> dict[str, list[str]]:
         _raise_unless_refused(error, "the API groups")
         return {}
     return {group["name"]: [item["version"] for item in group["versions"]] for group in groups}
+
+
+async def _read_release(client: HttpClient) -> str | None:
+    """Return the release that a kube32 server reports, or None if it reports none or refuses to tell."""
+    try:
+        release = (await client.request("GET", "/version")).get("kube32Version")
+    except ApiError as error:
+        _raise_unless_refused(error, "the version")
+        return None
+    return release if isinstance(release, str) else None
 
 
 async def _read_clock(client: HttpClient, versions: Mapping[str, Sequence[str]], *, has_profile: bool) -> JsonObject:

@@ -28,6 +28,7 @@ class ClusterState:
         is_invented: The user gave only a count of nodes, which says nothing about the objects of a real cluster.
         server_profile: The system and scheduler of the simulator that the state was read from, if any.
         server_options: Its other settings as `ServeOptions` keywords.
+        server_release: The `kube32Version` of a real kube32's API server, if it has one.
     """
 
     nodes: Sequence[JsonObject]
@@ -42,6 +43,7 @@ class ClusterState:
     server_profile: ProfileChoice | None = None
     server_options: JsonObject = field(default_factory=dict)
     scheduler_config: ConfigDocument | None = None
+    server_release: str | None = None
 
     @property
     def server_system(self) -> str | None:

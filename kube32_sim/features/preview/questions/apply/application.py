@@ -34,12 +34,12 @@ from kube32_sim.features.preview.questions.apply.manifests import (
 from kube32_sim.features.preview.questions.apply.placements import PlacementReporter
 from kube32_sim.features.preview.questions.apply.running_workloads import RunningWorkloadCheck
 from kube32_sim.features.preview.questions.apply.warnings import (
-    UPSTREAM_ONLY_KINDS,
     check_applied_objects,
     check_kestrel,
     check_placements,
     check_unready_pods,
     find_rollout_hold,
+    lacks_controller,
 )
 from kube32_sim.features.preview.results import Placement, Prediction, Workload, WorkloadOutcome
 from kube32_sim.features.preview.source.decoding import RESOURCE_TYPES
@@ -227,7 +227,7 @@ def _check_quota_delays(cluster: ClusterCopy, outcomes: Sequence[WorkloadOutcome
     rollouts = log.denied_by_quota & {item.workload for item in outcomes if item.deleted}
     stuck = {item.workload for item in outcomes if item.stuck}
     stalls: list[str] = []
-    for workload in log.delayed_by_quota if cluster.traits.has_upstream_workloads else ():
+    for workload in log.delayed_by_quota if cluster.traits.retries_slowly else ():
         if workload in stuck:
             continue
         name = workload.display_name
@@ -406,6 +406,6 @@ def _iter_stuck_replicas(cluster: ClusterCopy, outcomes: Sequence[WorkloadOutcom
 
 
 def _iter_missing_controllers(cluster: ClusterCopy, workloads: Iterable[Manifest]) -> Iterator[str]:
-    for manifest in workloads if not cluster.traits.has_upstream_workloads else ():
-        if manifest.kind in UPSTREAM_ONLY_KINDS and count_requested_pods(manifest, 0):
+    for manifest in workloads:
+        if lacks_controller(manifest.kind, cluster.traits) and count_requested_pods(manifest, 0):
             yield f"the pods of {manifest.kind}/{manifest.name} would not be created"

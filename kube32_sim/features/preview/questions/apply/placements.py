@@ -148,7 +148,7 @@ class PlacementReporter:
 
         evicted = sum(victim.is_direct for victim in victims)
         message = f"Successfully assigned {latest.key} to {node}"
-        gives_reason = bool(evicted) and self._log.is_kube_scheduler
+        gives_reason = bool(evicted) and not self._log.algorithm.binds_on_creation
         if gives_reason:
             message = record.message
         elif evicted:

@@ -24,8 +24,16 @@ from kube32_sim.features.preview.scheduling.kestrel_input import (
 from kube32_sim.features.preview.scheduling.profiles import create_dry_run
 from kube32_sim.features.preview.source.kinds import DYNAMIC_ADMISSION_KINDS
 from kube32_sim.features.preview.warnings import Kind
+from kube32_sim.options import Traits
 
-UPSTREAM_ONLY_KINDS = ("StatefulSet", "ReplicaSet", "ReplicationController", "HorizontalPodAutoscaler")
+_UPSTREAM_KINDS = ("StatefulSet", "ReplicaSet", "HorizontalPodAutoscaler")
+
+
+def lacks_controller(kind: str, traits: Traits) -> bool:
+    """Return whether Kubernetes has a workload controller for a kind, and this control plane does not."""
+    if kind == "ReplicationController":
+        return traits.has_firmware
+    return kind in _UPSTREAM_KINDS and not traits.has_upstream_workloads
 
 
 async def check_kestrel(cluster: ClusterCopy, placements: Sequence[Placement]) -> None:
@@ -66,7 +74,7 @@ def check_applied_objects(
                 name,
                 reason="CronJobs are skipped; to preview one, create a Job manifest from its spec.jobTemplate",
             )
-        elif manifest.kind in UPSTREAM_ONLY_KINDS and not cluster.traits.has_upstream_workloads:
+        elif lacks_controller(manifest.kind, cluster.traits):
             continue  # The server has warned that kube32 lacks this kind.
         elif is_workload(manifest) and not pod_counts[manifest.display_name] and manifest not in updated:
             cluster.warnings.add(Kind.NO_PODS, name, reason=_explain_no_pods(obj))

@@ -177,9 +177,8 @@ def propose_node_additions(
             yield ProposedChange("board", target, "", None, kind or template.name, text, new_node=template)
 
     state = cluster.state
-    boards = (
-        {} if scheduler.is_kube_scheduler and not any(map(reports_free_resources, state.nodes)) else load_board_types()
-    )
+    wants_machines = scheduler.algorithm.follows_linux_kubelet and not any(map(reports_free_resources, state.nodes))
+    boards = {} if wants_machines else load_board_types()
     node_types = {**boards, **({} if cluster.profile.scheduler == "kube32" else load_machine_types())}
     known = (*map(detect_node_type, state.nodes), *state.board_types)
     node_types |= {board.name: replace(board, control_plane=False) for board in known if board and board.definition}

@@ -189,7 +189,7 @@ def _find_largest_fitting_amount(scheduler: DryRunScheduler, request: ContainerR
 def _resize(scheduler: DryRunScheduler, request: ContainerRequest, pod: JsonObject, amount: int) -> JsonObject:
     """Return the pod as it would be admitted with another amount. A firmware's overhead depends on the pod's memory."""
     resized = request.with_amount(pod, amount)
-    if scheduler.rules.firmware.sets_overhead and not scheduler.is_kube_scheduler:
+    if scheduler.rules.firmware.sets_overhead and not scheduler.algorithm.follows_linux_kubelet:
         set_overhead(resized, scheduler.rules.firmware.modules)
     return resized
 
@@ -252,13 +252,15 @@ def propose_relaxations(scheduler: DryRunScheduler, pod: JsonObject) -> Iterator
     if scheduler.policy.taints or scheduler.policy.affinity:
         yield from _propose_affinity_removals(pod)
         yield from _propose_tolerations(scheduler, pod)
-    if scheduler.is_kube_scheduler:
-        yield from _propose_spread_and_port_changes(pod)
+    if scheduler.algorithm.has_plugin_filters:
+        yield from _propose_spread_removals(pod)
+    if scheduler.algorithm.follows_linux_kubelet:
+        yield from _propose_port_removals(pod)
     if not scheduler.policy.affinity:
         yield from _propose_unblocking_changes(pod)
 
 
-def _propose_spread_and_port_changes(pod: JsonObject) -> Iterator[ProposedChange]:
+def _propose_spread_removals(pod: JsonObject) -> Iterator[ProposedChange]:
     for index, constraint in enumerate(pod["spec"].get("topologySpreadConstraints") or ()):
         if constraint.get("whenUnsatisfiable") == "DoNotSchedule":
             yield _propose_removal(
@@ -269,6 +271,9 @@ def _propose_spread_and_port_changes(pod: JsonObject) -> Iterator[ProposedChange
                 before=constraint,
                 text=f"remove the spread constraint on {constraint.get('topologyKey')}",
             )
+
+
+def _propose_port_removals(pod: JsonObject) -> Iterator[ProposedChange]:
     for index, container in enumerate(pod["spec"]["containers"]):
         if ports := [port["hostPort"] for port in container.get("ports") or () if port.get("hostPort")]:
             yield _propose_removal(

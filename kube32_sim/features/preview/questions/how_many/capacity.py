@@ -222,7 +222,7 @@ class CapacityPlanner:
         return batch
 
     def _consumes_capacity(self, pod: BoundPod) -> bool:
-        if self.scheduler.is_kube_scheduler or pod.node in self.scheduler.kubelet_nodes:
+        if self.scheduler.algorithm.follows_linux_kubelet or pod.node in self.scheduler.kubelet_nodes:
             return True  # kube-scheduler counts pods, and a board charges memory even to a pod that requests none.
         spec = pod.entry.spec
         # Every pod has a charge, so only the amounts before it tell whether the pod requests something.
@@ -268,15 +268,18 @@ class CapacityPlanner:
                 free_before=sum(self._free_before[name][index] for name in names),
                 free_after=max(0, sum(free_after[name][index] for name in names)),
             )
-            for index, resource in enumerate(self._limited_resources)
+            for index, resource in self._limited_resources
         )
 
     @cached_property
-    def _limited_resources(self) -> Sequence[str]:
-        """The scheduler's resources, without the last one if that is the number of pods and a node has no limit."""
-        resources = self.scheduler.resources
-        is_unlimited = any(node.capacity[-1] == UNLIMITED_PODS for node in self.scheduler.table.nodes.values())
-        return resources[:-1] if resources[-1] == POD_SLOTS and is_unlimited else resources
+    def _limited_resources(self) -> Sequence[tuple[int, str]]:
+        """The scheduler's resources with their indexes, without the number of pods if a node has no limit for it."""
+        nodes = self.scheduler.table.nodes.values()
+        return [
+            (index, resource)
+            for index, resource in enumerate(self.scheduler.resources)
+            if resource != POD_SLOTS or all(node.capacity[index] != UNLIMITED_PODS for node in nodes)
+        ]
 
     def _check_nodes(self, bound_pods: Sequence[BoundPod]) -> None:
         """Warn about the nodes whose real kubelets would not run all the pods that the scheduler gave them."""

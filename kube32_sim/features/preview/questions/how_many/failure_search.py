@@ -79,7 +79,7 @@ class NodeFailureAnalyzer:
             self._new_pods.setdefault(bound_pod.node, []).append(bound_pod)
         self._capacity_check = CapacityPrecheck(scheduler, bound_pods)
         # A kubelet may refuse a pod that passes the filters, if it is a board's or if the scheduler is not Kubernetes'.
-        self._do_filters_decide = scheduler.is_kube_scheduler and not any(
+        self._do_filters_decide = scheduler.algorithm.follows_linux_kubelet and not any(
             map(scheduler.cache.is_board, scheduler.table.nodes)
         )
         self._list_feasible_nodes = cache(self._run_filters)

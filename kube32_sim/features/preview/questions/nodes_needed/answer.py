@@ -10,6 +10,7 @@ import orjson
 
 from kube32_sim.apimachinery.group_resources import DAEMONSETS, NODES, PODS
 from kube32_sim.apimachinery.meta import get_nested
+from kube32_sim.apis.kube32.local_claims import find_mounted_claim
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.accounting.control_plane_hosts import ControlPlaneHosts
 from kube32_sim.features.preview.accounting.new_pods import list_persistent_volumes
@@ -47,7 +48,7 @@ from kube32_sim.features.preview.questions.survive import (
 from kube32_sim.features.preview.results import Placement, PreviewError
 from kube32_sim.features.preview.warnings import Kind, Warnings
 from kube32_sim.scheduler.kestrel.translation.unsupported import find_pinned_node
-from kube32_sim.scheduler.kubernetes.algorithm import KubernetesAlgorithm
+from kube32_sim.scheduler.kube32.claims import find_claim_placement
 
 
 class Need(NamedTuple):
@@ -200,7 +201,7 @@ def _list_templates(
     selecting = [orjson.dumps(specs)]
     fails_zones = failures is not None and failures.domain_type != NODE
     # kube-scheduler spreads replicas over zones even if they do not ask for it, which decides what a lost node has had.
-    spreads = failures is not None and cluster.profile.scheduler == KubernetesAlgorithm.name
+    spreads = failures is not None and cluster.scheduler.algorithm.spreads_by_default
     templates = list_node_templates(cluster, selecting, in_every_zone=fails_zones or spreads)
     # A node without a zone would seem to be the best buy, only because no failure of a zone takes it.
     return [template for template in templates if template.zone or not fails_zones]
@@ -282,7 +283,10 @@ async def _describe(
 
 
 def _has_local_volume(cluster: ClusterCopy, placement: Placement) -> bool:
-    """Return whether a pod is bound to a volume whose node affinity lists nodes by name."""
+    """Return whether a pod is bound to a board's claim, or to a volume whose node affinity lists nodes by name."""
+    cache = cluster.scheduler.cache
+    if cache.model.binds_local_claims and (claim := find_mounted_claim(placement.pod.obj["spec"])):
+        return find_claim_placement(cache, placement.pod.namespace, claim).node is not None
     return any(
         item["key"] in ("kubernetes.io/hostname", "metadata.name") and item["operator"] == "In"
         for volume in list_persistent_volumes(cluster.store, placement.pod.obj)

@@ -1,0 +1,226 @@
+"""Test that previews recognize kube32 0.2.0, and answer each question by its rules."""
+
+import pytest
+
+from kube32_sim import Cluster
+from kube32_sim.apis import sim
+from kube32_sim.client.http import HttpClient
+from tests.integration.features.preview.acting.scenarios import CONTROL_PLANE, HOSTNAME, WASM_IMAGE
+from tests.integration.features.preview.exports import write_export
+from tests.integration.features.preview.helpers import nodes_of, status_of
+from tests.support import objects
+
+TAINT = {"key": "battery", "value": "low", "effect": "NoSchedule"}
+RELEASE = ("--firmware", "0.2")
+
+
+def board(name, version="0.2.0", *, labels=None, memory="1400Ki", **spec):
+    """Build the export of a real board with 1500m of CPU for pods."""
+    annotations = {
+        "kube32.io/firmware-version": version,
+        "kube32.io/memory-free": memory,
+        "kube32.io/storage-medium": "flash",
+    }
+    metadata = {"annotations": annotations, "labels": {HOSTNAME: name, "kube32.io/board": "generic", **(labels or {})}}
+    amounts = {"cpu": "1500m", "memory": memory, "pods": "64"}
+    node = objects.node(name, metadata=metadata, capacity=amounts, allocatable=dict(amounts))
+    node["status"]["images"] = [{"names": ["embedded/echo"]}]
+    return objects.with_kind("Node", {**node, "spec": spec})
+
+
+def workload(kind="Deployment", replicas=1, *, cpu="10m", memory="16Ki", image=WASM_IMAGE, **spec):
+    container = {"name": "main", "image": image, "resources": {"requests": {"cpu": cpu, "memory": memory}}}
+    template = {"metadata": {"labels": {"app": "web"}}, "spec": {"containers": [container], **spec}}
+    fields = {"replicas": replicas, "selector": {"matchLabels": {"app": "web"}}, "template": template}
+    service = {"serviceName": "web"} if kind == "StatefulSet" else {}
+    return {"apiVersion": "apps/v1", "kind": kind, "metadata": {"name": "web"}, "spec": fields | service}
+
+
+def with_claims(stateful_set):
+    claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "64Ki"}}}
+    stateful_set["spec"]["volumeClaimTemplates"] = [{"metadata": {"name": "data"}, "spec": claim}]
+    stateful_set["spec"]["template"]["spec"]["containers"][0]["volumeMounts"] = [{"name": "data", "mountPath": "/data"}]
+    return stateful_set
+
+
+BOARDS = [board("a"), board("b")]
+
+
+@pytest.fixture
+def preview_app(tmp_path, run_cli):
+    return lambda manifest, *options: run_cli(
+        "preview", "-f", write_export(tmp_path / "app.json", [manifest]), *options
+    )
+
+
+@pytest.mark.parametrize(
+    ("nodes", "choice"),
+    [
+        ([board("a", "v0.2.1-dirty")], "0.2 because node a runs kube32 v0.2.1-dirty"),
+        ([board("a"), board("b", "0.1.0")], "0.1 because node b runs kube32 0.1.0"),
+        ([board("a", "0.1.0"), board("b", labels={CONTROL_PLANE: ""})], "0.2 because node b runs kube32 0.2.0"),
+        ([board("a"), board("b", "0.1.0", labels={CONTROL_PLANE: ""})], "0.1 because node b runs kube32 0.1.0"),
+        ([board("a", "v2.0.0"), board("b")], "0.2 because node b runs kube32 0.2.0"),
+        ([board("a", "v2.0.0")], "0.1 because node a has the annotation kube32.io/memory-free"),
+        ([board("a", "0.20.0")], "0.1 because node a has the annotation kube32.io/memory-free"),
+    ],
+)
+def test_release_of_a_file_is_that_of_its_control_plane_or_oldest_board(passing_preview, nodes, choice):
+    assert f"Using --firmware {choice}\n" in passing_preview(nodes, [workload()])
+
+
+@pytest.mark.parametrize(
+    ("release", "choice", "warns"),
+    [
+        ("0.2.0", "0.2 because the server runs kube32 0.2.0", False),
+        ("0.1.0", "0.1 because the server runs kube32 0.1.0", False),
+        ("0.10.0", "0.2 because the server runs kube32 0.10.0", True),
+        (None, "0.2 because node generic-0 runs kube32 0.2.0", False),
+    ],
+)
+def test_release_of_a_server_outranks_that_of_its_boards(preview_app, monkeypatch, release, choice, warns):
+    original = HttpClient.request
+
+    async def request_as_if_real(self, method, path, *arguments, **options):
+        if path.startswith(f"/apis/{sim.GROUP}"):
+            path = "/apis/absent.example.com/v1"
+        response = await original(self, method, path, *arguments, **options)
+        if path == "/apis":
+            return {"groups": [group for group in response["groups"] if group["name"] != sim.GROUP]}
+        return {"kube32Version": release} if path == "/version" else response
+
+    with Cluster(clock="virtual", firmware="0.2", nodes="generic=1") as cluster:
+        cluster.advance(5)
+        monkeypatch.setattr(HttpClient, "request", request_as_if_real)
+        result = preview_app(workload(), "--server", cluster.url)
+    assert f"Using --firmware {choice}\n" in result.stderr
+    assert (f"the cluster runs kube32 {release}, but the newest rules" in result.stderr) == warns
+
+
+def test_snapshot_and_export_of_a_simulator_keep_its_firmware(preview_app, run_cli, tmp_path):
+    with Cluster(clock="virtual", firmware="0.2", nodes="generic=1") as cluster:
+        cluster.advance(5)
+        run_cli("snapshot", "save", tmp_path / "snapshot.yaml", "--server", cluster.url)
+        export = write_export(tmp_path / "nodes.json", [objects.with_kind("Node", cluster.get("node/generic-0"))])
+    assert "0.2 because the snapshot was saved" in preview_app(workload(), "--nodes", tmp_path / "snapshot.yaml").stderr
+    assert "0.2 because node generic-0 runs" in preview_app(workload(), "--nodes", export).stderr
+
+
+def test_four_pods_of_750m_fit_on_two_boards(preview_files):
+    result = preview_files(BOARDS, [workload(cpu="750m")], "--how-many", output="table")
+    assert "Deployment/web   4\nLimiting factor: insufficient cpu on 2 nodes." in result.stdout
+
+
+def test_release_0_1_does_not_count_cpu(preview_files):
+    result = preview_files(BOARDS, [workload(cpu="750m", memory="256Ki")], "--how-many", "--firmware", "0.1")
+    assert status_of(result)["capacity"]["rounds"] == 10
+
+
+def test_real_board_keeps_the_memory_that_it_reports_whatever_its_type(preview_files):
+    cardputer = board("a", labels={"kube32.io/board": "cardputer"}, memory="280Ki")
+    assert status_of(preview_files([cardputer], [workload()], "--how-many"))["capacity"]["rounds"] == 10
+
+
+def test_no_pod_goes_to_a_tainted_board(preview_files):
+    result = preview_files([board("a", taints=[TAINT]), board("b")], [workload(replicas=3)], output="json")
+    assert nodes_of(status_of(result)) == ["b", "b", "b"]
+
+
+def test_wide_output_shows_the_scores_and_the_shortage(preview_files):
+    result = preview_files(BOARDS, [workload(replicas=3, cpu="1")], output="wide")
+    assert "LeastAllocated" in result.stdout
+    assert "Insufficient cpu: cpu 1 requested, 500m free of 1500m" in result.stdout
+
+
+@pytest.mark.parametrize(("cpu", "exit_code"), [("1500m", 1), ("500m", 0)])
+def test_rollout_is_stuck_without_room_for_its_surge(preview_app, cpu, exit_code):
+    old = workload(cpu=cpu)
+    new = workload(cpu=cpu, memory="20Ki")
+    with Cluster(clock="virtual", firmware="0.2", nodes="generic=1") as cluster:
+        cluster.apply(old)
+        cluster.advance(10)
+        result = preview_app(new, "--server", cluster.url)
+    assert result.exit_code == exit_code
+    assert ("stuck" in result.stderr) == bool(exit_code)
+
+
+def test_update_counts_each_pod_once_although_it_has_two_owners(preview_app):
+    with Cluster(clock="virtual", firmware="0.2", nodes="generic=1") as cluster:
+        cluster.apply(workload(replicas=2))
+        cluster.advance(10)
+        result = preview_app(workload(replicas=3), "--server", cluster.url, "-o", "json")
+    assert len(status_of(result)["workloads"][0]["kept"]) == 2
+
+
+def test_rollout_that_waits_for_a_quota_finishes(preview_app):
+    quota = objects.manifest("ResourceQuota", "q", spec={"hard": {"pods": "4"}})
+    with Cluster(clock="virtual", firmware="0.2", nodes="generic=1") as cluster:
+        cluster.apply([quota, workload(replicas=4)])
+        cluster.advance(10)
+        result = preview_app(workload(replicas=4, memory="20Ki"), "--server", cluster.url)
+    assert result.exit_code == 0, result.stderr
+
+
+def test_stateful_set_does_not_survive_its_board(failing_preview):
+    stderr = failing_preview(BOARDS, [workload("StatefulSet")], "--survive", "node")
+    assert "off a lost board, so these pods wait for their board: default/web-0" in stderr
+
+
+def test_deployment_survives_its_board(passing_preview):
+    passing_preview(BOARDS, [workload()], "--survive", "node")
+
+
+def test_no_purchase_lets_a_stateful_set_survive(failing_preview):
+    assert "never moves" in failing_preview(BOARDS, [workload("StatefulSet")], "--nodes-needed", "--survive", "node")
+
+
+def test_drain_strands_a_pod_whose_claim_is_on_the_board(failing_preview):
+    stderr = failing_preview(BOARDS, [with_claims(workload("StatefulSet"))], "--drain", "a")
+    assert "volume node affinity conflict" in stderr
+
+
+def test_drain_moves_a_stateful_set_without_claims(passing_preview):
+    passing_preview(BOARDS, [workload("StatefulSet")], "--drain", "a")
+
+
+def test_claims_need_no_storage_class(passing_preview):
+    assert "StorageClass" not in passing_preview(BOARDS, [with_claims(workload("StatefulSet"))], output="wide")
+
+
+def test_claims_fit_on_the_boards_of_a_simulator_with_older_firmware(preview_app):
+    with Cluster(clock="virtual", nodes="generic=1") as cluster:
+        cluster.advance(5)
+        assert preview_app(with_claims(workload("StatefulSet")), "--server", cluster.url, *RELEASE).exit_code == 0
+
+
+def test_new_boards_have_storage_for_claims(preview_files):
+    result = preview_files(BOARDS, [with_claims(workload("StatefulSet", 3, cpu="1"))], "--nodes-needed")
+    assert status_of(result)["nodesNeeded"]["total"] == 1
+
+
+def test_new_boards_lack_the_module_that_their_models_lack(failing_preview):
+    stderr = failing_preview(BOARDS, [workload(image="wasm://embedded/webhook")], "--nodes-needed")
+    assert "lack embedded image webhook" in stderr
+
+
+def test_replication_controller_gets_no_pods(failing_preview):
+    manifest = workload("ReplicationController") | {"apiVersion": "v1"}
+    manifest["spec"]["selector"] = {"app": "web"}
+    assert "the pods of ReplicationController/web would not be created" in failing_preview(BOARDS, [manifest])
+
+
+SPREAD = {"maxSkew": 1, "topologyKey": "rack", "whenUnsatisfiable": "DoNotSchedule", "labelSelector": {}}
+
+
+@pytest.mark.parametrize(
+    ("node", "manifest", "remedy"),
+    [
+        (board("a", unschedulable=True), workload(), "uncordon node a"),
+        (board("a", taints=[TAINT]), workload(), "tolerate battery=low:NoSchedule"),
+        (board("a"), workload(cpu="2"), "request 500m less cpu"),
+        (board("a"), workload(topologySpreadConstraints=[SPREAD]), "remove the spread constraint on rack"),
+    ],
+)
+def test_explain_finds_the_remedy(preview_files, node, manifest, remedy):
+    result = preview_files([node], [manifest], "--explain", "web-0")
+    assert remedy in [change["text"] for change in status_of(result)["changes"]]
