@@ -20,6 +20,7 @@ from tests.integration.features.preview.acting.questions import (
 from tests.integration.features.preview.acting.scenarios import (
     CONTROL_PLANE,
     HOSTNAME,
+    RELEASE_0_2,
     SETUPS,
     WASM_IMAGE,
     ZONE,
@@ -36,7 +37,9 @@ MACHINE = build_node("n0", "linux")
 
 
 @pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(1, 4))])
-@pytest.mark.parametrize("scheduler", SETUPS)
+@pytest.mark.parametrize(
+    "scheduler", [pytest.param(name, marks=pytest.mark.slow if name == RELEASE_0_2 else ()) for name in SETUPS]
+)
 @pytest.mark.parametrize(
     "question",
     [pytest.param(name, marks=pytest.mark.slow if item.is_fleet else ()) for name, item in QUESTIONS.items()],

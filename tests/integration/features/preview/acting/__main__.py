@@ -12,12 +12,15 @@ parser = argparse.ArgumentParser(description=__doc__)
 parser.add_argument("first_seed", type=int)
 parser.add_argument("count", type=int, help="the number of questions")
 parser.add_argument("--question", choices=QUESTIONS, action="append", help="ask only this kind of question")
+parser.add_argument("--scheduler", choices=SETUPS, action="append", help="ask only under this scheduler")
 parsed = parser.parse_args()
 logging.disable(logging.WARNING)  # The clusters warn about pods that are too large for their boards.
 
 verdicts: dict[str, Counter[str]] = {name: Counter() for name in parsed.question or QUESTIONS}
-by_scheduler: dict[str, Counter[str]] = {scheduler: Counter() for scheduler in SETUPS}
-cases = ((name, scheduler, seed) for seed in count(parsed.first_seed) for name in verdicts for scheduler in SETUPS)
+by_scheduler: dict[str, Counter[str]] = {scheduler: Counter() for scheduler in parsed.scheduler or SETUPS}
+cases = (
+    (name, scheduler, seed) for seed in count(parsed.first_seed) for name in verdicts for scheduler in by_scheduler
+)
 try:
     for name, scheduler, seed in islice(cases, parsed.count):
         verdict, _ = check_random_question(name, scheduler, seed)

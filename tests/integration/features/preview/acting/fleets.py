@@ -11,6 +11,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from tests.integration.features.preview.acting.scenarios import (
     CONTROL_PLANE,
     HOSTNAME,
+    RELEASE_0_2,
     RUNS_AS,
     WASM_IMAGE,
     ZONE,
@@ -24,6 +25,7 @@ from tests.integration.features.preview.acting.scenarios import (
 MAX_ADDED = 6
 MODEL = "example.com/model"
 BOARDS = ("esp32", "esp32-s3", "esp32-c3", "esp32-c6", "cardputer")
+LARGE_BOARDS = ("generic", "s31-coreboard", "esp32-s3-psram8")  # Since 0.2.0, the others all have about 80Ki.
 MACHINES = ("110Gi", "200Gi", "260Gi", "400Gi")  # They differ only in their memory.
 RUNTIME = 20 * 1024  # A strict board charges this much more for each pod.
 
@@ -32,7 +34,10 @@ def generate_fleet(rng: random.Random, scheduler: str) -> Scenario:
     """Return two to five nodes of up to three types in up to four zones, and workloads that rarely fit on them."""
     has_boards = scheduler != "kubernetes"
     options = rng.choice(({}, {"strict": True})) if scheduler == "kube32" else {"profile": scheduler}
-    types = rng.sample(BOARDS if has_boards else MACHINES, rng.randint(2, 3))
+    boards, scale = BOARDS, 1
+    if scheduler == RELEASE_0_2:
+        options, boards, scale = {"firmware": "0.2"}, LARGE_BOARDS, 15
+    types = rng.sample(boards if has_boards else MACHINES, rng.randint(2, 3))
     zones = "abcd"[: rng.randint(2, 4)]
     nodes = []
     for number in range(rng.randint(max(len(types), len(zones)), 5)):
@@ -53,7 +58,7 @@ def generate_fleet(rng: random.Random, scheduler: str) -> Scenario:
         elif scheduler != "kube32" and rng.random() < 0.2:
             terms = [{"topologyKey": HOSTNAME, "labelSelector": {"matchLabels": {"app": name}}}]
             spec["affinity"] = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": terms}}
-        memory = f"{rng.choice((40, 60, 80, 100, 140))}{unit}"
+        memory = f"{scale * rng.choice((40, 60, 80, 100, 140))}{unit}"
         return build_workload("Deployment", name, memory, rng.randint(2, 5), image, **spec)
 
     existing = [build_workload("DaemonSet", "agent", f"16{unit}", image=image)] if rng.random() < 0.3 else []
@@ -80,6 +85,8 @@ def build_nodes(scenario: Scenario, places: Sequence[tuple[str, str]]) -> list[J
             node = build_machine(f"{like}-new-{number}", original["status"]["capacity"]["memory"], zone)
         else:
             node = build_node(f"{like}-new-{number}", original["metadata"]["annotations"][RUNS_AS], zone)
+        if "spec" in original:
+            node["spec"] = original["spec"]  # its taints
         if MODEL in original["metadata"]["labels"]:
             node["metadata"]["labels"][MODEL] = original["metadata"]["labels"][MODEL]
         nodes.append(node)

@@ -302,7 +302,8 @@ def make_change(cluster: Kube32, change: JsonObject, workload: JsonObject) -> No
     name = change["object"].rpartition("/")[2]
     match change["kind"]:
         case "request":
-            spec["containers"][0]["resources"]["requests"]["memory"] = change["to"]
+            resource = change["field"].rpartition("[")[2].removesuffix("]")
+            spec["containers"][0]["resources"]["requests"][resource] = change["to"]
         case "selector":
             spec.pop("nodeSelector", None)
         case "affinity":
@@ -319,8 +320,9 @@ def make_change(cluster: Kube32, change: JsonObject, workload: JsonObject) -> No
             like = addition.partition(" like ")[2]
             zone = cluster.get(f"node/{like}")["metadata"]["labels"][ZONE] if like else addition.split()[-1]
             cluster.apply(build_node(name, change["to"], zone))
-        case "delete" if "scale down Deployment" in change["text"]:
-            reference = f"deployment/{name.partition('-')[0]}"
+        case "delete" if "scale down" in change["text"]:
+            kind = "statefulset" if "StatefulSet" in change["text"] else "deployment"
+            reference = f"{kind}/{name.partition('-')[0]}"
             cost = {"controller.kubernetes.io/pod-deletion-cost": "-1"}
             if "pod-deletion-cost" in change["text"]:
                 cluster.patch(f"pod/{name}", {"metadata": {"annotations": cost}})

@@ -17,6 +17,7 @@ CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
 RUNS_AS = "sim.kube32.io/runs-as"
 SETTLE_SECONDS = 90
 WASM_IMAGE = "wasm://embedded/echo"  # A strict board runs only modules.
+RELEASE_0_2 = "kube32-0.2"
 # The options of a cluster and its types of node, by scheduler.
 SETUPS: dict[str, list[tuple[dict[str, Any], tuple[str, ...]]]] = {
     "kube32": [
@@ -30,7 +31,9 @@ SETUPS: dict[str, list[tuple[dict[str, Any], tuple[str, ...]]]] = {
         ({"profile": "kubernetes", "scheduler_profile": "kestrel"}, ("linux",)),
     ],
     "kubernetes": [({"profile": "kubernetes"}, ("linux",))],
+    RELEASE_0_2: [({"firmware": "0.2"}, ("generic",)), ({"firmware": "0.2", "strict": True}, ("generic",))],
 }
+TAINT = {"key": "battery", "effect": "NoSchedule"}
 
 
 @dataclass(frozen=True)
@@ -89,7 +92,7 @@ def count_replicas(objects: Sequence[JsonObject]) -> Counter[str]:
         {
             obj["metadata"]["name"]: obj["spec"].get("replicas", obj["spec"].get("parallelism", 1))
             for obj in objects
-            if obj["kind"] in ("Pod", "Deployment", "Job")
+            if obj["kind"] in ("Pod", "Deployment", "StatefulSet", "Job")
         }
     )
 
@@ -117,13 +120,28 @@ def build_workload(
         template["spec"]["restartPolicy"] = "Never"
         job = {"parallelism": replicas, "completions": replicas, "template": template}
         return {"apiVersion": "batch/v1", "kind": kind, "metadata": {"name": name}, "spec": job}
-    size = {"replicas": replicas} if kind == "Deployment" else {}
+    size: JsonObject = {"replicas": replicas} if kind != "DaemonSet" else {}
+    size |= {"serviceName": name} if kind == "StatefulSet" else {}
     workload = {**size, "selector": {"matchLabels": labels}, "template": template}
     return {"apiVersion": "apps/v1", "kind": kind, "metadata": {"name": name}, "spec": workload}
 
 
 def get_pod_spec(workload: JsonObject) -> JsonObject:
     return workload["spec"].get("template", workload)["spec"]
+
+
+def _add_needs_of_release_0_2(rng: random.Random, workload: JsonObject) -> None:
+    """Give some workloads a CPU request, a toleration or claims, which earlier releases of kube32 ignore."""
+    spec = get_pod_spec(workload)
+    container = spec["containers"][0]
+    if rng.random() < 0.4:
+        container["resources"]["requests"]["cpu"] = rng.choice(("300m", "750m", "1100m"))
+    if rng.random() < 0.2:
+        spec["tolerations"] = [{**TAINT, "operator": "Exists"}]
+    if workload["kind"] == "StatefulSet" and rng.random() < 0.5:
+        claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "16Ki"}}}
+        workload["spec"]["volumeClaimTemplates"] = [{"metadata": {"name": "data"}, "spec": claim}]
+        container["volumeMounts"] = [{"name": "data", "mountPath": "/data"}]
 
 
 def generate_scenario(
@@ -139,13 +157,17 @@ def generate_scenario(
 
     def format_share(percent: int) -> str:
         """Return about that much of a node's memory."""
+        if node_types == ("generic",):
+            return f"{14 * percent}Ki"
         return f"{160 * percent}Mi" if node_types == ("linux",) else f"{2 * percent}Ki"
 
     def generate_workload(name: str) -> JsonObject:
         kind = rng.choice(("Pod", "Pod", "Deployment", "Deployment", "Deployment", "Job", "DaemonSet"))
+        if scheduler == RELEASE_0_2 and kind == "Deployment" and rng.random() < 0.25:
+            kind = "StatefulSet"
         share = rng.choice((8, 15, 25) if kind == "DaemonSet" else (10, 20, 30, 45, 60, 80))
         spec: JsonObject = {}
-        if scheduler != "kube32" and rng.random() < 0.25:
+        if scheduler not in ("kube32", RELEASE_0_2) and rng.random() < 0.25:
             spec["priorityClassName"] = "urgent"
         if rng.random() < 0.12:
             spec["nodeSelector"] = rng.choice(({HOSTNAME: "n0"}, {ZONE: "a"}))
@@ -157,6 +179,8 @@ def generate_scenario(
             get_pod_spec(workload)["containers"][0]["resources"]["limits"] = {
                 "memory": format_share(share + rng.choice((10, 30)))
             }
+        if scheduler == RELEASE_0_2:
+            _add_needs_of_release_0_2(rng, workload)
         return workload
 
     existing = [generate_workload(f"old{number}") for number in range(rng.randint(0, 4 - spare_nodes))]
@@ -164,6 +188,8 @@ def generate_scenario(
         existing.insert(0, build_workload("DaemonSet", "agent", format_share(rng.choice((8, 25))), image=image))
     if count > 1 and rng.random() < 0.1:
         existing.append({**nodes[-1], "spec": {"unschedulable": True}})
+    if scheduler == RELEASE_0_2 and count > 1 and rng.random() < 0.2:
+        nodes[-1]["spec"] = {"taints": [TAINT]}
     return Scenario(
         options, nodes, existing, [generate_workload(f"new{number}") for number in range(rng.randint(1, 3))]
     )
