@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.mock_defenses.unmocked import is_file
 from kube32_sim.options import SERVE_OPTIONS, OptionError, ServeOptions, format_invalid_value
 from kube32_sim.options.declaration import check_option_names
 from kube32_sim.options.serve import ClockMode
-from kube32_sim.options.values import CountsOrFile, File, Group, TextList
+from kube32_sim.options.values import CountsOrFile, File, Group, TextList, Time
 from kube32_sim.testing.options import FIXTURE, read_given_settings
 
 RESERVED_OPTIONS = {
@@ -37,7 +37,7 @@ def build_options(settings: Mapping[str, Any], markers: Iterable[Mapping[str, An
     Raises:
         OptionError: An option is unknown, reserved or has an invalid value.
     """
-    options = dict(DEFAULTS) | {name: _parse_setting(name, value) for name, value in settings.items() if value}
+    options = dict(DEFAULTS) | {name: _parse_setting(name, value) for name, value in settings.items() if value != ""}
     return ServeOptions(**options | merge_markers(markers), kubeconfig=kubeconfig)
 
 
@@ -91,6 +91,8 @@ def _parse_setting(name: str, value: str | list[Any] | dict[str, Any]) -> Any:
     value_type = SETTINGS[name].type
     if isinstance(value, list) and not isinstance(value_type, TextList):
         value = ",".join(map(str, value))  # An option such as `controllers` takes its list as one text.
+    if isinstance(value, str) and isinstance(value_type, Time):
+        value = value.replace(" ", "T")  # TOML's date and time has become text, in which Python writes a space.
     try:
         return value_type.parse(value) if isinstance(value, str) else value_type.convert(value)
     except ValueError as error:

@@ -6,8 +6,6 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.apimachinery.mock_defenses.unmocked import datetime
-
 FIXTURE = "kube32"
 SESSION_FIXTURE = "kube32_session"
 TEMPLATE_FIXTURE = "kube32_template"
@@ -34,13 +32,8 @@ def read_given_settings(config: pytest.Config) -> dict[str, Any]:
     entries: Any = config._inicfg if hasattr(config, "_inicfg") else config.inicfg
     values = {name: getattr(entry, "value", entry) for name, entry in entries.items()}  # pytest 9 wraps each value.
     values.update(override.partition("=")[::2] for override in config.known_args_namespace.override_ini or ())
-    return {name: _format_scalar(value) for name, value in values.items() if name.startswith(f"{FIXTURE}_")}
-
-
-def _format_scalar(value: object) -> object:
-    if isinstance(value, list | dict):
-        return value
-    return value.isoformat() if isinstance(value, datetime) else str(value)
+    ours = {name: value for name, value in values.items() if name.startswith(f"{FIXTURE}_")}
+    return {name: value if isinstance(value, list | dict) else str(value) for name, value in ours.items()}
 
 
 def has_cluster_settings(config: pytest.Config) -> bool:

@@ -38,12 +38,7 @@ def build(config: pytest.Config) -> ServeOptions:
 )
 def test_setting_works_as_a_toml_value_and_as_text(pytester, table, name, native, text, expected) -> None:
     for value in (native, f'"{text}"'):
-        if (table, name, value) != (
-            "tool.pytest.ini_options",
-            "start_time",
-            native,
-        ):  # pytest turns it into other text.
-            assert getattr(build(load(pytester, table, f"kube32_{name} = {value}")), name) == expected
+        assert getattr(build(load(pytester, table, f"kube32_{name} = {value}")), name) == expected
 
 
 @pytest.mark.parametrize("table", TABLES)
@@ -52,6 +47,12 @@ def test_setting_works_as_a_toml_value_and_as_text(pytester, table, name, native
 )
 def test_switch_works_as_a_toml_value_and_as_text(pytester, table, value, expected) -> None:
     assert read_switch(load(pytester, table, f"kube32_isolate = {value}"), ISOLATE_SETTING, default=None) is expected
+
+
+@pytest.mark.parametrize("table", TABLES)
+@pytest.mark.parametrize(("value", "expected"), [("[]", ""), ('""', "*")])
+def test_empty_array_selects_nothing_and_empty_text_is_the_default(pytester, table, value, expected) -> None:
+    assert build(load(pytester, table, f"kube32_controllers = {value}")).controllers == expected
 
 
 def test_command_line_overrides_the_file(pytester) -> None:
