@@ -32,6 +32,7 @@ NEEDS_CREDENTIALS = (
     "this client was configured before the cluster started, but a cluster with TLS or tokens is served only on its own "
     "port; load the kubeconfig again and create a new client, or start the cluster without those options"
 )
+_UNSERVED_PORT = 1  # Some clients would take port 0 for the default, 80.
 
 
 class ProcessAddress:
@@ -56,9 +57,12 @@ class ProcessAddress:
     @property
     def port(self) -> int:
         if not self._port:
-            self._listener = Socket()
-            self._listener.bind((HOST, 0))
-            self._port = self._listener.getsockname()[1]
+            try:
+                self._listener = Socket()
+                self._listener.bind((HOST, 0))
+                self._port = self._listener.getsockname()[1]
+            except OSError:  # A sandbox may forbid sockets, and a project without a cluster must still run there.
+                self._port = _UNSERVED_PORT
         return self._port
 
     @property
@@ -83,9 +87,9 @@ class ProcessAddress:
             if self._server is not None:
                 self._port = 0  # This is a fork, and its parent answers on the inherited port.
             self._pid, self._refuser, self._server = getpid(), None, None
-        if self._server is not None or self._is_closed:
+        if self._server is not None or self._is_closed or self.port == _UNSERVED_PORT:
             return
-        assert self.port and self._listener  # noqa: PT018
+        assert self._listener is not None
         if self.cluster is not None:
             from kube32_sim.testing.isolation.address_server import AddressServer
 

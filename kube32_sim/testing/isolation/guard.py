@@ -43,10 +43,11 @@ REMEDIES = (
 )
 _PROXY_REQUEST = re.compile(rb"(?:CONNECT |[A-Z]+ (?=http://))([!-~]+) HTTP/")
 _SHELLS = ("sh", "bash", "dash", "zsh")
-_QUOTE = re.compile("['\"]")
-_SERVER_OPTION = re.compile(r"""\s(?:-s|--server|--kube-apiserver)[=\s]+['"]?(https?://[^\s'";|&)]+)""")
-_SHELL_SEPARATOR = re.compile(r"[\s;|&<>()]")
-_CONTEXT_OPTION = re.compile(r"""\b(?:kubectl|helm)\b.*\s--(?:kube-)?context[=\s]+['"]?([\w:/@.-]+)""")
+# Most runs start no program, so `re` compiles these patterns on first use.
+_QUOTE = "['\"]"
+_SERVER_OPTION = r"""\s(?:-s|--server|--kube-apiserver)[=\s]+['"]?(https?://[^\s'";|&)]+)"""
+_SHELL_SEPARATOR = r"[\s;|&<>()]"
+_CONTEXT_OPTION = r"""\b(?:kubectl|helm)\b.*\s--(?:kube-)?context[=\s]+['"]?([\w:/@.-]+)"""
 
 # What each patched function calls. A process can run pytest many times, as pytester does, and a fork inherits its
 # parent's guard. The latest guard then takes over the patches, which would otherwise pile up.
@@ -129,8 +130,6 @@ class Guard:
             _replacements[owner, name] = replacement
             if not is_patched:
                 patches.decorate(owner, name, partial(_wrap, key=(owner, name)))
-                if owner is os:
-                    getattr(os, name).__module__ = "os"  # Otherwise, pickle would look it up in `posix`.
 
     def _guard(self, owner: Any, names: list[str], check: Callable[..., None]) -> None:
         self.patch(owner, names, partial(self._call_after_check, check))
@@ -212,7 +211,7 @@ class Guard:
 
     def _note_missed_context(self, command: str, kubeconfig: str) -> None:
         """Count a kubectl or Helm that will fail before it connects, because it wants a real cluster's context."""
-        if (context := _CONTEXT_OPTION.search(command)) and "--kubeconfig" not in command:
+        if (context := re.search(_CONTEXT_OPTION, command)) and "--kubeconfig" not in command:
             with suppress(OSError):
                 self.missed_context_count += context[1].encode() not in read_real_file(kubeconfig)
 
@@ -302,7 +301,11 @@ def _wrap(original: Callable[..., Any], key: tuple[Any, str]) -> Callable[..., A
     def patched(*args: Any, **named: Any) -> Any:
         return _replacements[key](original, *args, **named)
 
-    return patched
+    if key[0] is not os:
+        return patched
+    builtin = patches.Builtin(original, patched)
+    builtin.__module__ = "os"  # Otherwise, pickle would look it up in `posix`.
+    return builtin
 
 
 def _join_command(args: Any) -> str:
@@ -312,7 +315,7 @@ def _join_command(args: Any) -> str:
 def _list_servers(args: Any) -> list[tuple[str, int]]:
     """Return the addresses that `Popen`'s arguments select, as with `kubectl --server URL`."""
     command = re.sub(r"\bset-cluster\b[^;|&\n]*", "", _join_command(args))  # This only writes the address to a file.
-    return [address for url in _SERVER_OPTION.findall(command) if (address := parse_address(url))]
+    return [address for url in re.findall(_SERVER_OPTION, command) if (address := parse_address(url))]
 
 
 def _list_paths(args: Any, variables: Mapping[str, str]) -> set[str]:
@@ -321,7 +324,7 @@ def _list_paths(args: Any, variables: Mapping[str, str]) -> set[str]:
     words = set(map(os.fsdecode, [args] if is_command_line else args))
     if is_command_line or any(basename(word) in _SHELLS for word in words):
         for command in list(words):
-            words.update(_QUOTE.split(command), _SHELL_SEPARATOR.split(_QUOTE.sub("", command)))
+            words.update(re.split(_QUOTE, command), re.split(_SHELL_SEPARATOR, re.sub(_QUOTE, "", command)))
     words |= {path for word in words for path in word.partition("=")[2].split(os.pathsep)}
     variables = {"HOME": expanduser("~"), **variables}
     return words | {Template(re.sub("^~", "${HOME}", word)).safe_substitute(variables) for word in words}

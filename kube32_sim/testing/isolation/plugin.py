@@ -345,7 +345,9 @@ class Isolation:
         """Return whether a failed assertion shows the variable KUBECONFIG, or the value that isolation has given it."""
         if call.excinfo is None or not call.excinfo.errisinstance(AssertionError):
             return False
-        return any(text in str(call.excinfo.value) for text in ("KUBECONFIG", str(self._defaults.target.kubeconfig)))
+        # An assertion about any other variable shows ours too, as part of `os.environ`.
+        message = re.sub(r"\benviron\(\{.*", "", str(call.excinfo.value))
+        return "KUBECONFIG" in message or str(self._defaults.target.kubeconfig) in message
 
     def _may_lack_cluster(self, item: pytest.Item, report: pytest.TestReport) -> bool:
         """Return whether isolation could explain a failure."""

@@ -28,7 +28,7 @@ _SOURCES_VARIABLE = "KUBE32_USER_CLUSTERS"
 _DEFAULT_PORTS = {"http": 80, "socks5": 1080, "socks5h": 1080}
 # k3d writes 0.0.0.0 into kubeconfigs, and a connection to that address arrives at the loopback interface.
 _LOOPBACK_ALIASES = ("0.0.0.0", "::", "::1")
-_KUBECTL_START = b"apiVersion: v1\nclusters:\n"
+_GENERATED_STARTS = (b"apiVersion: v1\nclusters:\n", b"apiVersion: v1\nkind: Config\nclusters:\n")  # kubectl's and ours
 _KUBECTL_URL = re.compile(rb"^    (?:server|proxy-url): (\w+://[!-~]+)$", re.MULTILINE)
 _URL_KEY = re.compile(rb"(?:server|proxy-url)\W*?:")
 _MAX_QUICK_BYTES = 1 << 20
@@ -212,7 +212,7 @@ def _scan_urls(path: str, version: object) -> list[str]:
         if b"clusters" not in content.replace(b"\0", b""):
             return []
         urls = _KUBECTL_URL.findall(content)
-        if content.startswith(_KUBECTL_START) and len(urls) == len(_URL_KEY.findall(content)):
+        if content.startswith(_GENERATED_STARTS) and len(urls) == len(_URL_KEY.findall(content)):
             return [url.decode() for url in urls]
     return _parse_urls(path)
 

@@ -5,12 +5,13 @@ import sys
 
 import pytest
 
+from kube32_sim.client.kubeconfig import Access, write_kubeconfig
 from tests.support.plugin import Suite
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="the suite forks and waits for signals")
 
 TESTS = """
-import os, signal, socket, subprocess, sys, threading, pytest
+import os, pickle, signal, socket, subprocess, sys, threading, pytest
 from unittest import mock
 
 def test_only_thread():
@@ -36,6 +37,13 @@ def test_mock_of_a_lookup_is_not_called():
             client.connect(server.getsockname())
     lookup.assert_not_called()
 
+class Shell:
+    run = os.system
+
+def test_builtin_function_stays_one():
+    assert Shell().run("true") == 0
+    assert pickle.loads(pickle.dumps(os.system)) is os.system
+
 def test_failed_program():
     subprocess.run(["/missing"])
 
@@ -56,7 +64,7 @@ KUBECONFIG = "apiVersion: v1\nclusters:\n- cluster:\n    server: https://cluster
 def test_results_and_output_are_the_same_and_few_variables_differ(suite: Suite, monkeypatch) -> None:
     def run(*options: str) -> tuple[str, set[str]]:
         result = suite.run("-q", "--tb=short", "--disable-plugin-autoload", *options)
-        result.assert_outcomes(passed=6, failed=2, skipped=1)
+        result.assert_outcomes(passed=7, failed=2, skipped=1)
         output = re.sub(r" in [\d.]+s.*", "", result.stdout.str() + result.stderr.str())
         return output, set((suite.home / "variables").read_text().splitlines())
 
@@ -64,6 +72,7 @@ def test_results_and_output_are_the_same_and_few_variables_differ(suite: Suite, 
         monkeypatch.delenv(name, raising=False)
     (suite.home / ".kube").mkdir()
     (suite.home / ".kube/config").write_text(KUBECONFIG)
+    write_kubeconfig(suite.home / ".kube/kube32-sim", Access("http://127.0.0.1:6443"))  # as `serve` leaves it
     suite.write(test_it=TESTS)
     suite.settings("[pytest]")
     output, variables = run("-p", "kube32_sim.testing.plugin")
@@ -71,6 +80,49 @@ def test_results_and_output_are_the_same_and_few_variables_differ(suite: Suite, 
     assert output == plain_output
     changed = {line.partition("=")[0] for line in variables ^ plain_variables}
     assert changed == {"KUBECONFIG", "KUBERC", "KUBE32_USER_CLUSTERS", "PATH"}
+
+
+ASSERTIONS = """
+import os
+
+def test_other_variable():
+    assert "MISSING" in os.environ
+
+def test_our_variable():
+    assert "KUBECONFIG" not in os.environ
+"""
+
+
+def test_only_an_assertion_about_our_variable_gets_a_hint(suite: Suite) -> None:
+    suite.write(test_it=ASSERTIONS)
+    result = suite.run("-vv", "-rN", "--disable-plugin-autoload", "-pkube32_sim.testing.plugin")
+    result.assert_outcomes(failed=2)
+    result.stdout.fnmatch_lines(["_* test_our_variable *", "*Isolation sets KUBECONFIG.*"])
+    assert result.stdout.str().count("Isolation sets KUBECONFIG.") == 1
+
+
+SANDBOX = """
+import sys
+
+def forbid(event, arguments):
+    if event == {event!r}:
+        raise PermissionError("the sandbox forbids this")
+
+sys.addaudithook(forbid)
+"""
+SANDBOXED_TESTS = """
+import os
+
+def test_is_isolated():
+    with open(os.environ["KUBECONFIG"]) as file:
+        assert "server: http://127.0.0.1:1\\n" in file.read()
+"""
+
+
+@pytest.mark.parametrize("event", ["socket.__new__", pytest.param("socket.bind", marks=pytest.mark.slow)])
+def test_suite_runs_in_a_sandbox_that_forbids_sockets(suite: Suite, event: str) -> None:
+    suite.write(sandbox=SANDBOX.format(event=event), test_it=SANDBOXED_TESTS)
+    suite.run("--disable-plugin-autoload", "-psandbox", "-pkube32_sim.testing.plugin").assert_outcomes(passed=1)
 
 
 NESTED_RUNS = """
