@@ -102,8 +102,7 @@ def _add_scheduling_options(parser: argparse.ArgumentParser) -> None:
         "reject what kube32 does not serve. Requires the kube32 or kestrel profile.",
     )
     firmware = SERVE_OPTIONS["firmware"]._replace(
-        default_text="the simulator's; for other clusters and files, 0.1 if a Node has the annotation "
-        "kube32.io/memory-free"
+        default_text="the simulator's; for other clusters and files, the release that the server or the Nodes report"
     )
     add_flag(parser, "firmware", firmware)
     parser.add_argument(
