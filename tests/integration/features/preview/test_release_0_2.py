@@ -7,7 +7,7 @@ from kube32_sim.apis import sim
 from kube32_sim.client.http import HttpClient
 from tests.integration.features.preview.acting.scenarios import CONTROL_PLANE, HOSTNAME, WASM_IMAGE
 from tests.integration.features.preview.exports import write_export
-from tests.integration.features.preview.helpers import nodes_of, status_of
+from tests.integration.features.preview.helpers import autoscaler, budget, nodes_of, status_of
 from tests.support import objects
 
 TAINT = {"key": "battery", "value": "low", "effect": "NoSchedule"}
@@ -181,6 +181,28 @@ def test_drain_strands_a_pod_whose_claim_is_on_the_board(failing_preview):
 
 def test_drain_moves_a_stateful_set_without_claims(passing_preview):
     passing_preview(BOARDS, [workload("StatefulSet")], "--drain", "a")
+
+
+def test_budget_blocks_a_drain(preview_files):
+    result = preview_files(BOARDS, [workload(), budget(minAvailable=1)], "--drain", "a", output="table")
+    assert result.exit_code == 1
+    assert "PodDisruptionBudget default/web" in result.stdout
+
+
+def test_autoscaler_raises_the_replicas_to_its_minimum(preview_files):
+    assert len(nodes_of(status_of(preview_files(BOARDS, [workload(), autoscaler(3, 5)])))) == 3
+
+
+def test_no_new_board_helps_a_pod_whose_claim_is_on_a_cordoned_one(run_cli):
+    with Cluster(clock="virtual", firmware="0.2", nodes="generic=1") as cluster:
+        cluster.apply(with_claims(workload("StatefulSet")))
+        cluster.advance(10)
+        cluster.patch("node/generic-0", {"spec": {"unschedulable": True}})
+        cluster.delete("pod/web-0")
+        cluster.advance(40)
+        result = run_cli("preview", "--server", cluster.url, "--nodes-needed")
+    assert result.exit_code == 1
+    assert "a node-local volume ties these pods to an existing node: default/web-0" in result.stderr
 
 
 def test_claims_need_no_storage_class(passing_preview):
