@@ -55,6 +55,12 @@ def _read_stat(pid: int, path: str) -> _Stat | None:
     return _Stat(pid, seconds, wants_cpu=fields[0] == b"R", parent=int(fields[1]), start_ticks=int(fields[19]))
 
 
+def wants_cpu(thread: threading.Thread) -> bool:
+    """Return whether a thread of this process is running or ready to run. That is known only on Linux."""
+    stat = _read_stat(os.getpid(), f"/proc/self/task/{thread.native_id}") if IS_LINUX else None
+    return stat is not None and stat.wants_cpu
+
+
 def _list_ids(directory: str) -> set[int]:
     with suppress(OSError):
         return {int(name) for name in unmocked_os.listdir(directory) if name.isdecimal()}

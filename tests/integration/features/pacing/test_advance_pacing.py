@@ -334,6 +334,16 @@ def test_job_that_is_queued_for_an_idle_thread_runs_before_an_advance() -> None:
         assert job.result() < EPOCH + 60
 
 
+def test_later_advance_waits_for_an_idle_thread_that_has_yet_to_get_a_cpu() -> None:
+    with ThreadPoolExecutor(1) as pool, build_cluster() as kube32:
+        pool.submit(int).result()
+        kube32.advance("1h")
+        samples = [False, True, True]
+        with patch.object(programs, "wants_cpu", lambda thread: samples.pop()):
+            kube32.advance("1h")
+    assert samples == []
+
+
 @pytest.mark.slow
 def test_blocking_api_of_kr8s_leaves_no_program_behind() -> None:
     """It starts one thread for the whole process, so only a new process has it younger than its cluster."""
