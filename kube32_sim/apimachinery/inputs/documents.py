@@ -77,7 +77,7 @@ def parse_documents(
     yaml_start = 0
     while text.startswith(("{", "["), offset):
         try:
-            document, yaml_start = _parse_json_value(text, offset, line, limit_size)
+            document, yaml_start = _parse_json_value(text, offset, line, limit_size, is_first=not yaml_start)
         except json.JSONDecodeError as error:
             # This may be a YAML flow mapping. If it is not that either, a quoted key suggests that JSON was meant.
             if _JSON_OBJECT_START.match(text, offset):
@@ -99,15 +99,15 @@ def _skip_space(text: str, offset: int) -> int:
     return match.end() if match else offset
 
 
-def _parse_json_value(text: str, start: int, line: int, limit_size: bool) -> tuple[Document, int]:
+def _parse_json_value(text: str, start: int, line: int, limit_size: bool, *, is_first: bool) -> tuple[Document, int]:
     """Return the JSON value at an offset, and the offset of its end. Raise JSONDecodeError for a syntax error."""
     end = len(text)
     try:
-        value, end = _load_json_value(text, start)
+        if limit_size and is_first:  # For each of many documents, the search would read much of the next ones.
+            jsontext.check_value_count(text, start, end)
+        value, end = _load_json_value(text, start, limit_size)
         if not limit_size and end - start > _LARGE_EXPORT_BYTES:
             return Document(value, line), end
-        # Count before encoding, because orjson crashes the process if it cannot allocate a buffer for that.
-        jsontext.check_value_count(value, end - start)
         data = text[start:end].encode()
         may_have_duplicates = jsontext.may_have_duplicate_keys(data, jsontext.encode_within_limits(value))
         duplicates = field_validation.find_strict_errors(data, ()) if may_have_duplicates else ()
@@ -118,7 +118,7 @@ def _parse_json_value(text: str, start: int, line: int, limit_size: bool) -> tup
         return Document(None, line, error_message=f"line {line}: {error}"), end
 
 
-def _load_json_value(text: str, start: int) -> tuple[Any, int]:
+def _load_json_value(text: str, start: int, limit_size: bool) -> tuple[Any, int]:
     if len(text) > MAX_FILE_BYTES:  # orjson reserves twelve times the size of its input.
         return jsontext.decode_prefix(text, start)
     if start == 0:  # Most files hold one value, which orjson parses much faster than its end can be found.
@@ -126,6 +126,8 @@ def _load_json_value(text: str, start: int) -> tuple[Any, int]:
             return orjson.loads(text), len(text)
     # Only the end is needed here, so discard the objects, and leave numbers to the parser that follows Go.
     end = json.JSONDecoder(object_pairs_hook=len, parse_int=len).raw_decode(text, start)[1]
+    if limit_size:
+        jsontext.check_value_count(text, start, end)
     return jsontext.loads(text[start:end].encode()), end
 
 

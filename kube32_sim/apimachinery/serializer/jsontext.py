@@ -19,6 +19,8 @@ from kube32_sim.apimachinery.types import JsonObject
 MAX_VALUES = 300_000  # per body; one for every five bytes of the largest object that is stored by default
 DEPTH_HEADROOM = 12  # nesting levels reserved for managedFields, which mirror the object inside its metadata
 SURROGATE = re.compile("[\ud800-\udfff]")
+# The text up to the next value in a collection, which follows a comma or a bracket that is not closed at once.
+_UNTIL_NEXT_VALUE = r'(?:[^",\[{]++|"(?:[^"\\]++|\\.)*+"|[\[{]\s*+[\]}])*+[,\[{]'
 _GO_ERROR_CONTEXTS = {
     "Expecting property name enclosed in double quotes": "looking for beginning of object key string",
     "Expecting ':' delimiter": "after object key",
@@ -69,14 +71,29 @@ def encode_within_limits(value: Any) -> bytes:
         encoded = orjson.dumps([[[[[[[[[[[[value]]]]]]]]]]]])[DEPTH_HEADROOM:-DEPTH_HEADROOM]
     except orjson.JSONEncodeError, RecursionError:
         raise TooDeepError(MAX_DEPTH_MSG) from None
-    check_value_count(value, len(encoded))
+    if len(encoded) > 2 * MAX_VALUES and count_values(value) > MAX_VALUES:
+        raise _build_count_error()
     return encoded
 
 
-def check_value_count(value: Any, text_size: int) -> None:
-    """Raise `JsonError` if a value, whose JSON has `text_size` characters, contains more than `MAX_VALUES` values."""
-    if text_size > 2 * MAX_VALUES and count_values(value) > MAX_VALUES:
-        raise JsonError(f"the document contains more than {MAX_VALUES} values")
+def check_value_count(text: str, start: int, end: int) -> None:
+    """Raise `JsonError` if the JSON value at `start` contains more than `MAX_VALUES` values. It ends by `end`.
+
+    This reads no further than the limit. Parsing millions of values takes seconds, and may exhaust memory.
+    """
+    if end - start <= 2 * MAX_VALUES:
+        return
+    if head := re.compile(f"(?:{_UNTIL_NEXT_VALUE}){{{MAX_VALUES}}}+").match(text, start, end):
+        try:
+            json.JSONDecoder(parse_int=len).raw_decode(head[0])
+        except json.JSONDecodeError as error:
+            # Otherwise the text is not JSON. If there is no error, the values belong to several documents.
+            if error.pos == len(head[0]):
+                raise _build_count_error() from None
+
+
+def _build_count_error() -> JsonError:
+    return JsonError(f"the document contains more than {MAX_VALUES} values")
 
 
 def count_values(value: Any) -> int:

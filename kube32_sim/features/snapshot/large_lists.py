@@ -45,6 +45,9 @@ class LargeList:
             yield from document.value["items"]
             lines_before += batch.count(b"\n")
 
+    def __len__(self) -> int:
+        return self.data.count(self.separator, self.start, self.end) + 1
+
     def has_anchor(self) -> bool:
         return not self.is_json and any(map(yamltext.has_anchor, self._split()))
 
@@ -64,7 +67,7 @@ def extract_large_lists(data: bytes) -> tuple[bytes, dict[str, LargeList]]:
     parts: list[bytes] = []
     lists: dict[str, LargeList] = {}
     copied = searched = 0
-    while items := _find_items(data, searched):
+    while (items := _find_items(data, searched)) is not None:
         searched = items.end
         if items.end - items.start <= MAX_FILE_BYTES:
             continue

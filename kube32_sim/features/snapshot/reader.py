@@ -243,9 +243,13 @@ class _SnapshotParser:
         if self._large_lists and not self.problems:
             raise InputError("it has many items, but no `kind: List`; it may have been cut off")
 
-    def _add_value(self, value: Any, source: SourceLocation) -> None:
-        if not self._headers and self._count_objects() + len(self.problems) >= MAX_EXPORTED_OBJECTS:
+    def _check_room(self, count: int) -> None:
+        """Raise InputError if an export would have too many objects with `count` more."""
+        if not self._headers and self._count_objects() + len(self.problems) + count > MAX_EXPORTED_OBJECTS:
             raise InputError(f"it has more than the limit of {MAX_EXPORTED_OBJECTS:,} objects")
+
+    def _add_value(self, value: Any, source: SourceLocation) -> None:
+        self._check_room(1)
         if not isinstance(value, dict):
             self.problems.append(f"{source}: expected an object")
             return
@@ -278,6 +282,7 @@ class _SnapshotParser:
             return
         if items and isinstance(items[0], str):
             items = self._large_lists.pop(items[0], items)
+        self._check_room(len(items or ()))
         implied = {"apiVersion": value.get("apiVersion"), "kind": kind.removesuffix("List")} if kind != "List" else {}
         for number, item in enumerate(items or ()):
             typed = {**implied, **item} if isinstance(item, dict) else item
@@ -303,10 +308,12 @@ def _describe_loss(headers: Sequence[JsonObject], found: int, *, is_unfinished: 
 
 def _has_unfinished_line(lines: Sequence[bytes]) -> bool:
     """Return whether the lines are a snapshot that was cut off inside the last one."""
+    if not is_snapshot(lines[0]):
+        return False
     try:
         orjson.loads(next(check_headroom(lines[-1:])))
     except orjson.JSONDecodeError:
-        return is_snapshot(lines[0]) and bool(lines[-1].strip())
+        return bool(lines[-1].strip())
     return False
 
 
@@ -325,8 +332,12 @@ def _has_unfinished_document(data: bytes) -> bool:
 
 def _split_json_lines(data: bytes) -> list[bytes] | None:
     """Split data that has one JSON object on each line, whose lines need no parsing. Return None for any other."""
+    first_line = BytesIO(data).readline(MAX_FILE_BYTES)  # A longer line is a list, and is parsed as a document.
+    if not first_line.startswith(b"{"):
+        return None
+    check_estimate(first_line)
     try:
-        orjson.loads(BytesIO(data).readline(MAX_FILE_BYTES))  # A longer line is a list, and is parsed as a document.
+        orjson.loads(first_line)
     except orjson.JSONDecodeError:
         return None
     lines = data.split(b"\n")

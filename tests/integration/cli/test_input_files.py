@@ -168,11 +168,25 @@ def test_export_above_the_limit_of_other_files_is_read_alike(tmp_path, monkeypat
         reader.read_snapshot([str(write(tmp_path / "cut.json", text[:-5]))])
 
 
-def test_manifest_with_too_many_values_is_refused_before_it_is_encoded(monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("item", ["{}", "[ ]", "0", '"a,["'])
+def test_manifest_with_too_many_values_is_refused_without_reading_the_rest(monkeypatch, item: str) -> None:
     monkeypatch.setattr(jsontext, "MAX_VALUES", 10)
-    monkeypatch.setattr(jsontext, "encode_within_limits", lambda _: pytest.fail("the value was encoded"))
-    (document,) = documents.parse_documents(json.dumps([{}] * 10))
+    (document,) = documents.parse_documents(f"[{f'{item}, ' * 10} the rest")
     assert document.error_message == "line 1: the document contains more than 10 values"
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        json.dumps([{}, []] * 4 + [0]),
+        json.dumps({"csv": '",[{' * 20}),
+        "[1, 2, 3] " * 10,
+        "{csv: '1,2,3,4,5,6,7,8,9,10,11,12'}",
+    ],
+)
+def test_only_the_values_of_one_document_count_for_its_limit(monkeypatch, text: str) -> None:
+    monkeypatch.setattr(jsontext, "MAX_VALUES", 10)
+    assert {document.error_message for document in documents.parse_documents(text)} == {None}
 
 
 def test_export_is_refused_by_its_number_of_objects(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -185,6 +199,13 @@ def test_export_is_refused_by_its_number_of_objects(tmp_path: Path, monkeypatch:
     assert len(read(10)) == 10
     with pytest.raises(CommandError, match="more than the limit of 10 objects"):
         read(11)
+
+
+def test_list_with_too_many_items_is_refused_before_one_is_encoded(tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr(reader, "MAX_EXPORTED_OBJECTS", 10)
+    monkeypatch.setattr(reader.orjson, "dumps", lambda _: pytest.fail("an item was encoded"))
+    with pytest.raises(CommandError, match="more than the limit of 10 objects"):
+        reader.read_snapshot([str(write(tmp_path / "list.json", json.dumps({"kind": "List", "items": [{}] * 11})))])
 
 
 def test_operations_may_be_larger_than_a_manifest(tmp_path: Path, run_cli: RunCommand) -> None:
