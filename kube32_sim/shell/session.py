@@ -1,6 +1,7 @@
 """Run one command in a container, with the processes that it starts."""
 
 import posixpath
+from bisect import bisect_right
 from collections.abc import Callable, Mapping, Sequence
 from math import inf
 
@@ -12,7 +13,7 @@ from kube32_sim.shell.system.limits import BUFFER_BYTES, exceeded
 from kube32_sim.shell.system.loader import PROGRAM_DIRECTORIES, start_command
 from kube32_sim.shell.system.processes import Kernel, Program
 from kube32_sim.shell.system.signals import KILLED, SIGKILL, SIGNALS
-from kube32_sim.shell.system.streams import Output
+from kube32_sim.shell.system.streams import TIME_TOLERANCE, Output
 from kube32_sim.shell.system.terminal import Console
 from kube32_sim.shell.system.volumes import Volume
 from kube32_sim.shell.text import from_unicode
@@ -51,6 +52,8 @@ class Session:
         wake_time: The Unix time at which `run` must be called next, or infinity.
         needs_exit_code: Clear this if it matters only whether the command succeeds. `result` may then be 1 for a
             failure whose exit code is unknown.
+        pending_output: What the skipped rounds of a polling loop print, in order. It becomes output as time passes,
+            but does not wake the session.
         on_wake: Called when `run` has new work for another reason than time, and when the session is killed. It must
             only take note, and not call `run`.
     """
@@ -89,6 +92,7 @@ class Session:
         self.is_finished = False
         self.needs_exit_code = True
         self.wake_time = now
+        self.pending_output: list[Output] = []
 
         self._output: list[Output] = []
         self._output_bytes = 0
@@ -236,12 +240,20 @@ class Session:
         return self._kernel.list_pids(text)
 
     def append_output(self, descriptor: int, data: bytes, time: float) -> None:
-        """Add output on behalf of another session, which has written to /proc/1/fd, or of a loop's skipped round."""
+        """Add output on behalf of another session, which has written to /proc/1/fd."""
         if self._output_bytes > self.max_burst_output:
             raise exceeded(f"{self.max_burst_output >> 20} MiB of output between two waits")
-        self._output.append(Output(descriptor, data, time))
-        self._output_bytes += len(data)
+        self.release_output(time)
+        if data:
+            self._output.append(Output(descriptor, data, time))
+            self._output_bytes += len(data)
         self.on_wake()
+
+    def release_output(self, time: float) -> None:
+        """Print the part of `pending_output` that is due at a Unix time."""
+        count = bisect_right(self.pending_output, time + TIME_TOLERANCE, key=lambda output: output.time)
+        self._output += self.pending_output[:count]
+        del self.pending_output[:count]
 
     def kill(self) -> None:
         """End all the session's processes at once, and free its share of the budget. The exit code is 137."""
@@ -292,6 +304,8 @@ class Session:
         meter = self._kernel.meter
         if time > meter.now or has_input:
             meter.now = time
+            if self.pending_output:
+                self.release_output(time)
             self._console.end_burst()
             if not meter.end_burst() and self._kernel.interactive_shell is None:
                 raise exceeded("steps per second")

@@ -83,7 +83,7 @@ class AttemptLog:
         """
         continues = not chunk.stamp and chunk.time <= self.next_time
         if continues:
-            chunk = chunk._replace(time=self.next_time)
+            chunk = LogChunk(chunk.text, self.next_time, chunk.stream)
         self.next_time = chunk.get_line_time(chunk.text.count(b"\n"))
         self.size += len(chunk.text)
         last = self.chunks[-1] if continues and self.chunks else None
@@ -161,21 +161,29 @@ class LogStore:
     ) -> None:
         """Append output to the log of an attempt, which is numbered by the container's restart count."""
         if data:
-            self.append(pod, container, attempt, LogChunk(data, time, stream), DEFAULT_LOG_LIMITS)
+            self.extend(pod, container, attempt, [LogChunk(data, time, stream)])
 
-    def append(self, pod: JsonObject, container: str, attempt: int, chunk: LogChunk, limits: LogLimits) -> None:
-        """Append a chunk and pass it to the followers. Ignore it if the pod or the attempt's log is already gone."""
+    def extend(
+        self,
+        pod: JsonObject,
+        container: str,
+        attempt: int,
+        chunks: Iterable[LogChunk],
+        limits: LogLimits = DEFAULT_LOG_LIMITS,
+    ) -> None:
+        """Append chunks and pass them to the followers. Ignore them if the pod or the attempt's log is already gone."""
         log = self._open_attempt(pod, container, attempt)
         if log is None:
             return
         before = log.memory_bytes
-        chunk = log.append(chunk)
+        appended = [log.append(chunk) for chunk in chunks]
         log.trim(limits)
         self._memory_bytes += log.memory_bytes - before
         if self._memory_bytes > MAX_TOTAL_BYTES:
             self._halve_largest_logs()
         for follower in self.followers.get((pod["metadata"]["uid"], container), ()):
-            follower(attempt, chunk)
+            for chunk in appended:
+                follower(attempt, chunk)
 
     def follow(self, uid: str, container: str, follower: Follower) -> Callable[[], None]:
         """Call `follower` with a container's new output, and return a function that stops doing so."""

@@ -62,7 +62,7 @@ def _add_record(logs: LogStore, pod: JsonObject, record: _LogRecord) -> bool:
         elif position.restarts < last.restarts:  # a late line of the previous attempt
             attempt -= 1
             position = position._replace(restarts=last.restarts)
-    logs.append(pod, container, attempt, record.line, logs.upload_limits)
+    logs.extend(pod, container, attempt, [record.line], logs.upload_limits)
     if log := logs.get(pod, container):
         log.upload = position
     return True

@@ -13,7 +13,7 @@ from kube32_sim.kubelet.runtime.program import SIGTERM, Program, ProgramExit
 from kube32_sim.kubelet.runtime.records import AttemptRecord, ProbeRun
 from kube32_sim.kubelet.runtime.timers import call_after_scripts
 from kube32_sim.kubelet.runtime.unsimulated import PROBE_SUCCESS
-from kube32_sim.storage.logs import Stream
+from kube32_sim.storage.logs import LogChunk
 
 if TYPE_CHECKING:
     from kube32_sim.kubelet.runtime.local.manager import LocalPrograms
@@ -34,7 +34,7 @@ class AttemptOwner(PodHandle, Protocol):
 
     def find_exec_exit_code(self, name: str, command: Sequence[str]) -> int | None: ...
 
-    def write_program_output(self, record: AttemptRecord, data: bytes, stream: Stream, time: float) -> None: ...
+    def write_program_output(self, record: AttemptRecord, chunks: Sequence[LogChunk]) -> None: ...
 
     def handle_given_up(self, record: AttemptRecord) -> None: ...
 
@@ -111,8 +111,14 @@ class AttemptRuntime:
         while await streams.read_stdin():
             pass
 
+    def complete_log(self) -> None:
+        """Log the rounds that a waiting loop has skipped so far, because the attempt ends now."""
+        if self._shell is not None:
+            self._shell.complete_log()
+
     def stop(self) -> None:
         """End all processes and free the container's own files."""
+        self.complete_log()
         self.record.is_running = False
         self._cancel_sigterm()
         for task in self._tasks.values():
@@ -124,9 +130,9 @@ class AttemptRuntime:
 
     # The methods through which the attempt's program reports what it does.
 
-    def write_log(self, data: bytes, stream: Stream, time: float) -> None:
+    def write_log(self, chunks: Sequence[LogChunk]) -> None:
         if self.record.is_running:
-            self._owner.write_program_output(self.record, data, stream, time)
+            self._owner.write_program_output(self.record, chunks)
 
     def report_exit(self, ended: ProgramExit) -> None:
         if self.record.is_running and self.record.exit is None:

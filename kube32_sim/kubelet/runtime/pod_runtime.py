@@ -49,7 +49,7 @@ from kube32_sim.kubelet.runtime.usage import PodUsage, simulate_pod_usage
 from kube32_sim.kubelet.runtime.volumes import (
     PersistentVolumes,
 )
-from kube32_sim.storage.logs import LogStore, Stream
+from kube32_sim.storage.logs import LogChunk, LogStore
 
 if TYPE_CHECKING:
     from kube32_sim.kubelet.runtime.local.manager import LocalPrograms
@@ -276,6 +276,8 @@ class PodRuntime:
             message = record.shell.read_termination_message(MAX_TERMINATION_MESSAGE_LENGTH)
         policy = self.get_container_spec(attempt.name).get("terminationMessagePolicy")
         if not message and exit_code and policy == "FallbackToLogsOnError":
+            if attempt.name in self.running:
+                self.running[attempt.name].complete_log()
             tail = self._node.runtime.logs.get_tail(self.pod, attempt.name, attempt.restart_count)
             # Fall back to the behavior's log, which an attempt that ends as soon as it starts has not written yet.
             message = get_annotations(self.pod).get(LOG) or tail.decode(errors="replace") or run.log or ""
@@ -449,7 +451,7 @@ class PodRuntime:
         if resumed and record.local_rule is None:  # A local program gets a new process, whose output is all new.
             record.repeated_log_bytes = self._node.runtime.logs.get_size(self.pod, attempt.name, attempt.restart_count)
         if log := self._get_run(record).log:
-            self._write_log(record, log.encode(), "stdout", attempt.started_at)
+            self._write_log(record, [LogChunk(log.encode(), attempt.started_at)])
         if record.obstacle:
             self._report_skipped_command(record)
             self.volumes.set_unknown_writer(record, is_running=True)
@@ -544,7 +546,8 @@ class PodRuntime:
         if self.shared.skipped_programs is not None and self._node.features.reports_assumptions:
             self.shared.skipped_programs.add(self.pod)
         if record.exit is not None:
-            self._write_log(record, f"{record.exit.message}\n".encode(errors="replace"), "stderr", record.exit.time)
+            message = f"{record.exit.message}\n".encode(errors="replace")
+            self._write_log(record, [LogChunk(message, record.exit.time, "stderr")])
         self.notices.report_skipped_command(record, self._get_run(record))
 
     # The methods through which an attempt reaches the shared runtime and the logs.
@@ -563,23 +566,25 @@ class PodRuntime:
         answer = None if behavior is None else behavior.find_exec_answer(command)
         return None if answer is None else answer.exit_code
 
-    def write_program_output(self, record: AttemptRecord, data: bytes, stream: Stream, time: float) -> None:
+    def write_program_output(self, record: AttemptRecord, chunks: Sequence[LogChunk]) -> None:
         if self._get_run(record).log is None:
-            self._write_log(record, data, stream, time)
+            self._write_log(record, chunks)
 
-    def _write_log(self, record: AttemptRecord, data: bytes, stream: Stream, time: float) -> None:
+    def _write_log(self, record: AttemptRecord, chunks: Sequence[LogChunk]) -> None:
         # The log store needs only a few fields of the pod. Build a stub with those once, because decoding the whole pod
         # for every line would be slow.
         if self._identity is None:
             metadata = {"namespace": self.key[0], "name": self.key[1], "uid": self.uid}
             self._identity = {"metadata": metadata, "spec": {"nodeName": self._node_name}}
         attempt = record.attempt
-        if record.repeated_log_bytes > 0:
-            record.repeated_log_bytes -= len(data)
-        else:
-            self._node.runtime.logs.write(self._identity, attempt.name, attempt.restart_count, data, time, stream)
-        record.log_bytes += len(data)
-        if record.log_bytes % LOG_CHECK_BYTES < len(data):
+        size = sum(len(chunk.text) for chunk in chunks)
+        while chunks and record.repeated_log_bytes > 0:
+            record.repeated_log_bytes -= len(chunks[0].text)
+            chunks = chunks[1:]
+        if chunks:
+            self._node.runtime.logs.extend(self._identity, attempt.name, attempt.restart_count, chunks)
+        record.log_bytes += size
+        if record.log_bytes % LOG_CHECK_BYTES < size:
             self.notify_files_changed()
 
     def wake(self) -> None:

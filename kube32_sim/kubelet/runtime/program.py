@@ -1,9 +1,10 @@
 """The interface between a container and its program, which `scripts/program.py` and `local/program.py` implement."""
 
+from collections.abc import Sequence
 from typing import NamedTuple, Protocol
 
 from kube32_sim.apimachinery.remote_command import ProcessStreams
-from kube32_sim.storage.logs import Stream
+from kube32_sim.storage.logs import LogChunk
 
 MAX_TERMINATION_MESSAGE_LENGTH = 4096
 SIGTERM = 15
@@ -55,8 +56,8 @@ class Program(Protocol):
 class ProgramListener(Protocol):
     """Receives what a program does. Reports are ignored once the attempt has ended."""
 
-    def write_log(self, data: bytes, stream: Stream, time: float) -> None:
-        """Log what the program printed at a Unix time."""
+    def write_log(self, chunks: Sequence[LogChunk]) -> None:
+        """Log what the program has printed. No chunk is empty."""
 
     def report_exit(self, ended: ProgramExit) -> None: ...
 

@@ -3,16 +3,16 @@
 `until nc -z db 5432; do sleep 2; done` has 43,200 rounds a day. Once a round has left everything as it found it, the
 next one does the same unless a Service or a file changes. So the loop sleeps until then, and resumes on its usual beat.
 
-A loop that prints skips only during an advance, so that its log never stops in real time. Afterwards, it repeats the
+A loop that prints skips only during an advance, so that its log never stops in real time. The session prints the
 output of the skipped rounds. That is much cheaper than running them, but still too much for a long advance.
 """
 
 from collections.abc import Sequence
-from math import ceil, inf
+from math import inf
 
 from kube32_sim.shell.language.state import Shell
 from kube32_sim.shell.system.network import Network
-from kube32_sim.shell.system.streams import FileStream, Output, PipeReader, PipeWriter
+from kube32_sim.shell.system.streams import TIME_TOLERANCE, FileStream, Output, PipeReader, PipeWriter
 
 # A loop prints at least this many rounds, for whoever reads its log. After that, it falls silent until the end of an
 # advance if that is more than this many rounds away.
@@ -22,7 +22,6 @@ _FILE_CHECK_SECONDS = 60
 # Real requests take time. After this many rounds that took none, each takes a second, or else a loop that counts its
 # rounds or watches the time would exceed the limit on steps.
 _INSTANT_ROUNDS = 1000
-_TOLERANCE_SECONDS = 1e-5
 
 
 class Poller:
@@ -121,7 +120,7 @@ class Poller:
         return True
 
     async def _replay_rounds(self, period: float) -> bool:
-        """Skip whole rounds within an advance, and then print what they would have. Return whether that was any."""
+        """Skip whole rounds within an advance, but print what they would have. Return whether that was any."""
         process = self._shell.process
         start = process.meter.now
         end = self._network.advance_end
@@ -133,20 +132,29 @@ class Poller:
         outputs = self._find_repeatable_output()
         if not period or end < start + period or not outputs:
             return False
-        self._network.watch_advance()
-        await self._wait_for_change(start + (end - start) // period * period)
-        rounds = ceil(round((process.meter.now - start) / period, 6))
-        self._repeated_rounds += rounds
-        for number in range(1, rounds + 1):
-            for descriptor, data, time in outputs:
-                due = time + number * period
-                # After a change, the last skipped round is still in progress. Unix times are rounded.
-                if due > process.meter.now + _TOLERANCE_SECONDS:
-                    await process.sleep(due - process.meter.now)
-                process.kernel.session.append_output(descriptor, data, due)
-        if (rest := start + rounds * period - process.meter.now) > _TOLERANCE_SECONDS:
-            await process.sleep(rest)
+        rounds = range(1, int((end - start) // period) + 1)
+        pending = process.kernel.session.pending_output
+        pending += (Output(descriptor, data, time + n * period) for n in rounds for descriptor, data, time in outputs)
+        try:
+            self._network.watch_advance()
+            await self._wait_for_change(start + len(rounds) * period)
+            # After a change, finish the round that is in progress, and drop the later ones.
+            # One that begins at the same instant counts as earlier, as it does when it is run.
+            begun = min(int((process.meter.now - start + TIME_TOLERANCE) // period) + 1, len(rounds))
+            self._repeated_rounds += begun
+            del pending[len(pending) - (len(rounds) - begun) * len(outputs) :]
+            while pending:
+                await self._sleep_until(pending[0].time)
+                process.kernel.session.release_output(process.meter.now)
+            await self._sleep_until(start + begun * period)
+        finally:
+            pending.clear()  # A signal may have killed the loop, but not its session.
         return True
+
+    async def _sleep_until(self, time: float) -> None:
+        process = self._shell.process
+        if time > process.meter.now + TIME_TOLERANCE:
+            await process.sleep(time - process.meter.now)
 
     def _find_repeatable_output(self) -> Sequence[Output]:
         """Return what the current round has printed, or nothing if later rounds might print something else."""

@@ -7,6 +7,7 @@ from kube32_sim.shell.system.image import Image, User
 from kube32_sim.shell.system.limits import Budget
 from kube32_sim.shell.system.mounts import MountTable
 from kube32_sim.shell.system.network import Network
+from kube32_sim.shell.system.streams import Output
 from kube32_sim.shell.system.volumes import Mount, Volume
 from kube32_sim.shell.text import from_unicode
 
@@ -15,13 +16,17 @@ _FIRST_FREE_PID = 7
 
 
 class Member(Protocol):
-    """A session, as the other sessions of its container see it."""
+    """A session, as the other sessions of its container and its own processes see it."""
+
+    pending_output: list[Output]
 
     def send_signal(self, number: int, pid: int | None = None) -> None: ...
 
     def list_pids(self, text: str) -> list[int]: ...
 
     def append_output(self, descriptor: int, data: bytes, time: float) -> None: ...
+
+    def release_output(self, time: float) -> None: ...
 
     def kill(self) -> None: ...
 

@@ -11,6 +11,8 @@ from kube32_sim.shell.system.limits import BUFFER_BYTES
 from kube32_sim.shell.system.meter import Meter
 from kube32_sim.shell.system.mounts import create_error
 
+TIME_TOLERANCE = 1e-5  # seconds; Unix times are rounded, so those that differ by less are the same instant
+
 
 class Output(NamedTuple):
     """Bytes that were written to standard output (descriptor 1) or standard error (2) at a Unix time."""

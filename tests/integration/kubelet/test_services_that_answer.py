@@ -16,6 +16,8 @@ HTTP = [
 ]
 CURL = "curlimages/curl"
 WAIT = "until nc -z web 80; do sleep 2; done"
+PRINTING_LOOP = "until nc -z web 80; do echo a; sleep 2; done"
+FAILS_AFTER_20S = {"livenessProbe": {"exec": {"command": ["false"]}, "initialDelaySeconds": 20, "failureThreshold": 1}}
 DAY = 86400
 
 
@@ -430,6 +432,7 @@ async def test_short_advances_repeat_a_loops_output_without_running_its_rounds(p
     ("text", "log"),
     [
         ("until nc -z web 80; do echo a; sleep 2; done; echo up", "a\n" * 26 + "up\n"),
+        ("until nc -z web 80; do echo a; sleep 3; done; echo up", "a\n" * 18 + "up\n"),  # It asks at 51 s too.
         ("while sleep 2; do nc -z web 80 && break; echo a; done; echo up", "a\n" * 25 + "up\n"),
         ("timeout 21 sh -c 'until nc -z web 80; do echo a; sleep 2; done'; echo late", "a\n" * 11 + "late\n"),
     ],
@@ -440,6 +443,29 @@ async def test_loop_that_ends_within_an_advance_logs_each_round(pods, text, log)
     await add_server(pods)
     await pods.create(script(text), restartPolicy="Never", wait=300)
     assert await pods.read_log() == log
+
+
+async def test_loop_that_is_killed_within_an_advance_has_logged_each_round(pods):
+    await add_service(pods)
+    main = script(PRINTING_LOOP, terminationMessagePolicy="FallbackToLogsOnError", **FAILS_AFTER_20S)
+    await pods.create(main, restartPolicy="Never", terminationGracePeriodSeconds=31, wait=300)
+    assert await pods.read_log() == "a\n" * 26
+    (status,) = (await pods.get_pod())["status"]["containerStatuses"]
+    assert status["state"]["terminated"]["message"] == "a\n" * 26
+
+
+async def test_loop_that_a_signal_ends_has_logged_each_round_until_then(pods):
+    await add_service(pods)
+    main = script(f"trap 'kill $!' TERM; sleep 1; {PRINTING_LOOP} & wait; echo stopped; sleep 9", **FAILS_AFTER_20S)
+    await pods.create(main, restartPolicy="Never", wait=300)
+    assert await pods.read_log() == "a\n" * 10 + "stopped\n"
+
+
+async def test_line_from_another_command_falls_between_the_skipped_rounds(pods):
+    await add_service(pods)
+    hook = {"postStart": {"exec": {"command": ["sh", "-c", "sleep 21; echo hook > /proc/1/fd/1"]}}}
+    await pods.create(script(PRINTING_LOOP, lifecycle=hook), wait=41)
+    assert await pods.read_log() == "a\n" * 11 + "hook\n" + "a\n" * 10
 
 
 async def test_loop_that_prints_sees_a_changed_config_map_on_time(pods):

@@ -116,7 +116,7 @@ def test_each_line_is_later_than_the_last_and_keeps_its_time_in_any_part_of_the_
 def test_either_limit_drops_the_oldest_line_entirely(limits: LogLimits) -> None:
     store = LogStore()
     for second, line in enumerate([b"one\n", b"two\n", b"six\n"]):
-        store.append(POD, "c", 0, LogChunk(line, second), limits)
+        store.extend(POD, "c", 0, [LogChunk(line, second)], limits)
     assert read(store, 0) == b"two\nsix\n"
 
 

@@ -46,7 +46,7 @@ from kube32_sim.kubelet.runtime.program import (
 from kube32_sim.kubelet.runtime.records import AttemptRecord
 from kube32_sim.kubelet.runtime.references import TOO_LARGE_MSG, expand_words
 from kube32_sim.kubelet.runtime.unsimulated import Notice, format_message, is_task
-from kube32_sim.storage.logs import Stream
+from kube32_sim.storage.logs import LogChunk, Stream
 
 # A local program gets this much real time to start up, before the cluster's clock may run faster again. A program whose
 # ports may be taken must also survive this long to become ready, unless a probe decides that.
@@ -355,7 +355,7 @@ class LocalProgram:
 
     def _write_output(self, data: bytes, stream: Stream) -> None:
         self._output_tail = (self._output_tail + data)[-_OUTPUT_TAIL_BYTES:]
-        self._listener.write_log(data, stream, self._owner.clock.now())
+        self._listener.write_log([LogChunk(data, self._owner.clock.now(), stream)])
 
     async def _clean_up(self) -> None:
         if self._process is not None:

@@ -23,6 +23,7 @@ from kube32_sim.kubelet.runtime.scripts.projections import read_projection
 from kube32_sim.kubelet.runtime.scripts.runner import API_RETRY_SECONDS, ScheduledSession, ScriptRunner
 from kube32_sim.kubelet.runtime.scripts.state import ShellState
 from kube32_sim.shell import NotSimulated, Output, Session, StartError, Volume
+from kube32_sim.storage.logs import LogChunk
 
 # Upstream's kubelet keeps this much of a probe's output for its Event.
 MAX_PROBE_OUTPUT_BYTES = 10 << 10
@@ -100,6 +101,12 @@ class ContainerShell:
             scheduled.write = self._write_log
         return scheduled
 
+    def complete_log(self) -> None:
+        """Pass on the output that is due by now. The sessions must not run afterwards."""
+        for scheduled in self._scheduled.values():
+            scheduled.session.release_output(self._owner.clock.now())
+            scheduled.flush()
+
     def close(self) -> None:
         """End all commands and free the container's own files, because the attempt has ended."""
         for scheduled in tuple(self._scheduled.values()):
@@ -124,7 +131,7 @@ class ContainerShell:
         session = Session(state.container, expanded, now, template=command)
         session.needs_exit_code = False
         scheduled = self.schedule(session)
-        scheduled.write = lambda piece: output.extend(piece.data[: MAX_PROBE_OUTPUT_BYTES - len(output)])
+        scheduled.write = partial(_collect_probe_output, output)
         while session.result is None:
             # A probe times out only if it is blocked until the deadline. Otherwise a busy cluster could fail a probe
             # that merely had to wait for its turn.
@@ -185,7 +192,7 @@ class ContainerShell:
             forwarder.cancel()
             # The command's background processes may keep running after the client has gone, so discard their output
             # from now on.
-            scheduled.write = lambda output: None
+            scheduled.write = lambda outputs: None
             scheduled.is_congested = lambda: False
         if isinstance(session.result, StartError):
             raise errors.internal_error(f"error executing command in container: {self._describe_start_error(session)}")
@@ -294,8 +301,9 @@ class ContainerShell:
     def _on_file_change(self) -> None:
         self._runner.call_after_turn(self._owner.notify_files_changed)
 
-    def _write_log(self, output: Output) -> None:
-        self._log.write_log(output.data, "stdout" if output.descriptor == 1 else "stderr", output.time)
+    def _write_log(self, outputs: Sequence[Output]) -> None:
+        chunks = [LogChunk(data, time, "stdout" if descriptor == 1 else "stderr") for descriptor, data, time in outputs]
+        self._log.write_log(chunks)
 
 
 async def forward_input(streams: ProcessStreams, scheduled: ScheduledSession, *, close: bool) -> None:
@@ -315,5 +323,11 @@ async def forward_input(streams: ProcessStreams, scheduled: ScheduledSession, *,
             session.close_input()
 
 
-def _write_to_client(streams: ProcessStreams, output: Output) -> None:
-    (streams.write_stdout if output.descriptor == 1 else streams.write_stderr)(output.data)
+def _collect_probe_output(collected: bytearray, outputs: Sequence[Output]) -> None:
+    for output in outputs:
+        collected += output.data[: MAX_PROBE_OUTPUT_BYTES - len(collected)]
+
+
+def _write_to_client(streams: ProcessStreams, outputs: Sequence[Output]) -> None:
+    for output in outputs:
+        (streams.write_stdout if output.descriptor == 1 else streams.write_stderr)(output.data)

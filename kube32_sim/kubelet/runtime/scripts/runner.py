@@ -2,7 +2,7 @@
 
 import asyncio
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from math import inf
 from typing import Protocol
 
@@ -52,7 +52,7 @@ class ScheduledSession:
     def __init__(self, runner: ScriptRunner, session: Session, owner: SessionOwner) -> None:
         self.session = session
         self.owner = owner
-        self.write: Callable[[Output], None] = lambda output: None
+        self.write: Callable[[Sequence[Output]], None] = lambda outputs: None
         self.is_congested: Callable[[], bool] = lambda: False
         self.on_turn_end: Callback = do_nothing
         self.has_client = False
@@ -75,9 +75,8 @@ class ScheduledSession:
 
     def flush(self) -> None:
         """Pass on the output so far, unless its reader is congested."""
-        if not self.is_congested():
-            for output in self.session.read_output():
-                self.write(output)
+        if not self.is_congested() and (outputs := self.session.read_output()):
+            self.write(outputs)
 
     async def wait_for_turn_end(self, until: float = inf) -> None:
         """Wait until the session has had another turn, or until a Unix time."""
