@@ -114,3 +114,12 @@ def list_containers(spec: JsonObject) -> list[JsonObject]:
 
 def list_images(pod: JsonObject) -> list[str]:
     return sorted(container.get("image", "") for container in list_containers(pod["spec"]))
+
+
+def find_running_init_container(pod: JsonObject) -> str:
+    """Return the name of a running init container that is not a sidecar, or ""."""
+    sidecars = {
+        item["name"] for item in pod["spec"].get("initContainers") or () if item.get("restartPolicy") == "Always"
+    }
+    statuses = pod["status"].get("initContainerStatuses", ())
+    return next((item["name"] for item in statuses if "running" in item["state"] and item["name"] not in sidecars), "")

@@ -3,8 +3,8 @@
 import pytest
 
 from kube32_sim import Cluster
-from tests.integration.features.preview.exports import job, shell, updated, write_export
-from tests.integration.features.preview.helpers import machine, named, web
+from tests.integration.features.preview.exports import job, service, shell, updated, write_export
+from tests.integration.features.preview.helpers import machine, named, quota, requesting, web
 from tests.support import objects
 
 MACHINES = [machine("a")]
@@ -94,3 +94,46 @@ def test_job_with_too_many_pods_gets_a_warning(passing_preview, monkeypatch, com
     monkeypatch.setattr("kube32_sim.features.preview.questions.apply.jobs.MAX_COMPLETIONS", 3)
     err = passing_preview(MACHINES, [task("sleep 4", completions=completions)])
     assert ("Job/task may still fail after the first 3 pods" in err) == is_cut_short
+
+
+def test_job_with_a_long_init_container_is_a_yes(passing_preview):
+    assert "Job/task" not in passing_preview(MACHINES, [job("task", initContainers=shell("sleep 900", name="fetch"))])
+
+
+def test_job_whose_init_container_never_ends_is_a_no(failing_preview):
+    waiter = job("task", initContainers=shell("while true; do sleep 60; done", name="wait"))
+    assert 'init container "wait" would still be running after 2h' in failing_preview(MACHINES, [waiter])
+
+
+@pytest.mark.parametrize("spec", [{}, {"activeDeadlineSeconds": 50}])
+def test_job_that_waits_for_a_missing_service_is_a_no(preview_files, spec):
+    waiter = task("until nc -z db 5432; do sleep 30; done", **spec)
+    result = preview_files([*MACHINES, service("other")], [waiter])
+    assert result.exit_code == 1
+    assert "it needs db.default.svc.cluster.local" in result.stderr
+    assert preview_files([*MACHINES, service("other")], [waiter, service("db")]).exit_code == 0
+
+
+def test_long_job_that_does_without_a_missing_service_is_a_yes(passing_preview):
+    manifest = task("nc -z metrics 80 || true; sleep 3000")
+    assert "it needs" not in passing_preview([*MACHINES, service("other")], [manifest])
+
+
+@pytest.mark.parametrize(("resource", "exit_code"), [("count/pods", 1), ("pods", 0)])
+def test_later_pods_must_fit_a_quota_that_counts_finished_ones(preview_simulator, resource, exit_code):
+    result = preview_simulator([quota(**{resource: "2"})], [task("sleep 5", completions=3)])
+    assert result.exit_code == exit_code
+    assert ("a later pod would not be created" in result.stderr) == bool(exit_code)
+
+
+@pytest.mark.parametrize(
+    ("rival", "text"),
+    [
+        (job("next", containers=requesting("3")), "Job/first may still fail after it has waited for Job/next"),
+        (web(1, containers=requesting("3")), "Job/first: a later pod would not run"),
+    ],
+    ids=["Job", "Deployment"],
+)
+def test_later_pod_is_lost_only_if_its_room_is_taken_for_good(preview_files, rival, text):
+    first = updated(job("first", containers=requesting("3")), "spec", completions=2)
+    assert text in preview_files(MACHINES, [first, rival]).stderr

@@ -23,6 +23,7 @@ from kube32_sim.features.preview.cluster_copy.change_log import find_workload
 from kube32_sim.features.preview.cluster_copy.gaps import MAX_RESTARTS
 from kube32_sim.features.preview.cluster_copy.pod_roles import (
     describe_startup_problem,
+    find_running_init_container,
     fingerprint_pod,
     list_containers,
 )
@@ -48,13 +49,15 @@ _NODE_FIELDS = (b'"spec.nodeName"', b'"status.hostIP', b'"hostPath"')
 class ContainerProblem(NamedTuple):
     """What goes wrong in a pod of a workload. `is_fatal` means that the workload would not become available.
 
-    `request` describes the last request of its scripts, if that has failed.
+    `request` describes the last request of its scripts, if that has failed. `is_delay` means that the pod of a
+    Job is merely still busy, so that only the Job's end can tell.
     """
 
     workload: Workload
     text: str
     is_fatal: bool
     request: str | None = None
+    is_delay: bool = False
 
 
 async def find_container_problems(cluster: ClusterCopy, pods: Iterable[JsonObject]) -> list[ContainerProblem]:
@@ -120,17 +123,19 @@ async def check_containers(
     Then run each Job that has had a problem to its end, and the `new_jobs`, which come with their deadlines.
     """
     problems = await find_container_problems(cluster, pods)
-    troubled = {item.workload for item in problems if item.workload.kind == "Job"} - cluster.scope.hooks
-    hopeless = {item.workload for item in problems if item.is_fatal}
-    jobs = troubled.union(job for job, deadline in new_jobs.items() if deadline or _has_more_to_show(cluster, job))
+    jobs = {item.workload for item in problems if item.workload.kind == "Job"} - cluster.scope.hooks
+    jobs.update(job for job, deadline in new_jobs.items() if deadline or _has_more_to_show(cluster, job))
     # A failed request that has remained among the problems is known to fail in the cluster too.
-    lacking = {item.workload for item in problems if item.request}
+    requests = {item.workload: item.request for item in problems if item.request}
+    problems = [item for item in problems if not item.is_delay]
+    troubled = {item.workload for item in problems}
+    hopeless = {item.workload for item in problems if item.is_fatal}
     endings = {
-        job: await find_job_failure(cluster, job, new_jobs.get(job), misses_services=job in lacking)
+        job: await find_job_failure(cluster, job, new_jobs.get(job), failed_request=requests.get(job))
         for job in sorted(jobs - hopeless)
     }
     failures = []
-    for workload, text, is_fatal, _ in problems:
+    for workload, text, is_fatal, *_ in problems:
         if is_fatal:
             failures.append(f"{workload.display_name}: {text}")
         elif (ending := endings.get(workload)) and ending.is_out_of_retries:
@@ -252,7 +257,8 @@ def _collect_problems(cluster: ClusterCopy, workload: Workload, keys: Sequence[s
         pod = stored.get_object()
         requests = (cluster.find_failed_request(pod, item["name"]) for item in list_containers(pod["spec"]))
         needed = next(filter(None, requests), None)
-        for problem in _iter_problems(workload, pod, warning, is_hook=workload in cluster.scope.hooks):
+        is_hook = workload in cluster.scope.hooks
+        for problem in _iter_problems(workload, pod, warning, is_hook=is_hook, has_failed_request=bool(needed)):
             text = f"{problem.text}; it needs {needed}" if needed else problem.text
             names[problem._replace(text=text, request=needed)].append(stored.name)
     return [
@@ -261,7 +267,9 @@ def _collect_problems(cluster: ClusterCopy, workload: Workload, keys: Sequence[s
     ]
 
 
-def _iter_problems(workload: Workload, pod: JsonObject, warning: str, *, is_hook: bool) -> Iterator[ContainerProblem]:
+def _iter_problems(
+    workload: Workload, pod: JsonObject, warning: str, *, is_hook: bool, has_failed_request: bool
+) -> Iterator[ContainerProblem]:
     status = pod["status"]
     # Do not report an exceeded `activeDeadlineSeconds`. The real program of a bare pod may finish in time, whereas the
     # simulated container keeps running. For a Job, `find_job_failure` decides.
@@ -286,21 +294,15 @@ def _iter_problems(workload: Workload, pod: JsonObject, warning: str, *, is_hook
             text += " and restart" if restarts < MAX_RESTARTS else " and keep restarting"
         has_failed = restarts >= MAX_RESTARTS or status.get("phase") == "Failed"
         yield ContainerProblem(workload, text, is_fatal=has_failed and is_awaited)
-    if name := _find_running_init_container(pod):
+    may_take_long = workload.kind == "Job" and not is_hook
+    if name := find_running_init_container(pod):
         text = f'a pod would not start: init container "{name}" would still be running after {period}'
-        yield ContainerProblem(workload, text, is_fatal=True)
+        yield ContainerProblem(workload, text, is_fatal=not may_take_long, is_delay=may_take_long)
     elif not has_exited and (problem := describe_startup_problem(pod, warning)):
         yield ContainerProblem(workload, f"a pod would not start: {problem}", is_fatal=True)
     # A hook that is still ready has not finished. That shows a problem only for the pods that the runtime expects to
     # exit. It keeps the containers of all other pods running, as if they were servers.
     elif is_hook and is_job_or_hook_pod(pod["metadata"]) and is_ready(pod):
         yield ContainerProblem(workload, f"the hook would still be running after {period}", is_fatal=True)
-
-
-def _find_running_init_container(pod: JsonObject) -> str:
-    """Return the name of a running init container that is not a sidecar, or ""."""
-    sidecars = {
-        item["name"] for item in pod["spec"].get("initContainers") or () if item.get("restartPolicy") == "Always"
-    }
-    statuses = pod["status"].get("initContainerStatuses", ())
-    return next((item["name"] for item in statuses if "running" in item["state"] and item["name"] not in sidecars), "")
+    elif may_take_long and has_failed_request and not has_exited:
+        yield ContainerProblem(workload, f"it would still be running after {period}", is_fatal=False, is_delay=True)

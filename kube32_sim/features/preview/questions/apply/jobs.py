@@ -8,8 +8,12 @@ from kube32_sim.apimachinery.meta import get_conditions, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apis.core.pod.state import is_active, list_container_statuses
-from kube32_sim.features.preview.cluster_copy.change_log import list_workload_pods
-from kube32_sim.features.preview.cluster_copy.pod_roles import describe_startup_problem, needs_place
+from kube32_sim.features.preview.cluster_copy.change_log import find_workload, list_workload_pods
+from kube32_sim.features.preview.cluster_copy.pod_roles import (
+    describe_startup_problem,
+    find_running_init_container,
+    needs_place,
+)
 from kube32_sim.features.preview.cluster_copy.restarts import list_pods_in_the_way
 from kube32_sim.features.preview.cluster_copy.running import SETTLE_LIMIT, STARTUP_PERIOD, STEP, ClusterCopy
 from kube32_sim.features.preview.questions.apply.placements import PlacementReporter
@@ -37,12 +41,12 @@ class _Bound(NamedTuple):
 
 
 async def find_job_failure(
-    cluster: ClusterCopy, workload: Workload, deadline: int | None, *, misses_services: bool = False
+    cluster: ClusterCopy, workload: Workload, deadline: int | None, *, failed_request: str | None = None
 ) -> JobFailure | None:
     """Run a Job with its scripts, its retries and its later pods. Warn if it has not ended within the bounds.
 
-    `deadline` is its `activeDeadlineSeconds`, which the copy has removed so that it keeps running. See `RunScope` for
-    `misses_services`.
+    `deadline` is its `activeDeadlineSeconds`, which the copy has removed so that it keeps running.
+    `failed_request` describes a request of its scripts that is known to fail, because the Service does not exist.
     """
     job = cluster.store.get(JOBS, f"{workload.namespace}/{workload.name}")
     if job is None:
@@ -50,7 +54,7 @@ async def find_job_failure(
     keys = [pod.key for pod in list_workload_pods(cluster.store, job) if is_active(pod.get_object())]
     # A pod that started again could find its pins taken. The pods then continue from where they are.
     restarted = () if list_pods_in_the_way(cluster, keys) else keys
-    async with cluster.trial(watched_pods=restarted, watched_job=workload, misses_services=misses_services):
+    async with cluster.trial(watched_pods=restarted, watched_job=workload, misses_services=bool(failed_request)):
         for pod in filter(None, (cluster.store.get(PODS, key) for key in keys if key not in restarted)):
             await cluster.put(PODS, pod.key, pod.copy())  # A write starts its kubelet.
         await _start_deadline(cluster, job.key, deadline)
@@ -58,6 +62,8 @@ async def find_job_failure(
     if isinstance(ending, _Bound):
         cluster.warnings.add(Kind.JOB_UNFINISHED, workload.display_name, bound=ending.text)
         return None
+    if ending and failed_request:
+        return ending._replace(text=f"{ending.text}; it needs {failed_request}")
     return ending
 
 
@@ -102,7 +108,8 @@ class _JobRun:
             if failures and not succeeded and (is_overdue or has_tried_enough):
                 return JobFailure(f"its pods would keep failing{_describe_last_failure(pods)}", is_out_of_retries=True)
             if is_overdue:
-                return _Bound(f"the {format_duration(SETTLE_LIMIT)} that the preview has run it")
+                bound = _Bound(f"the {format_duration(SETTLE_LIMIT)} that the preview has run it")
+                return self._find_standstill(pods, succeeded) or bound
             if succeeded >= MAX_COMPLETIONS and succeeded < (job["spec"].get("completions") or 0):
                 return _Bound(f"the first {MAX_COMPLETIONS} pods, which the preview has run")
 
@@ -111,14 +118,35 @@ class _JobRun:
         restarts: int = sum(item.get("restartCount", 0) for item in statuses)
         return restarts + self._cluster.experiment.failed_pods[self._job.uid]
 
-    def _find_unplaced_pod(self, pods: list[StoredObject]) -> JobFailure | None:
-        """Return a failure if a later pod has long had no room, and no other pod of the Job will make some."""
+    def _find_standstill(self, pods: list[StoredObject], succeeded: int) -> JobFailure | None:
+        """Return a failure if a Job that has reached the time limit has no pod at work, or only ones that wait."""
+        active = [pod.get_object() for pod in pods if is_active(pod.get_object())]
+        if not active:
+            denial = self._cluster.experiment.log.failed_creates.get(self._job.uid)
+            return JobFailure(f"a later pod would not be created: {denial.message}") if denial else None
+        if succeeded:
+            return None
+        overdue = f"would still be running after {format_duration(SETTLE_LIMIT)}"
+        names = list(map(find_running_init_container, active))
+        if all(names):
+            return JobFailure(f'a pod would not start: init container "{names[0]}" {overdue}')
+        return JobFailure(f"it {overdue}") if self._cluster.scope.misses_services else None
+
+    def _find_unplaced_pod(self, pods: list[StoredObject]) -> JobFailure | _Bound | None:
+        """Return a failure if a later pod has long had no room, and no pod that is meant to finish will make some."""
         active = [pod for pod in pods if is_active(pod.get_object())]
         if not active or not all(needs_place(pod.get_object()) for pod in active):
             return None
         created = max(parse_time(pod.get_object()["metadata"]["creationTimestamp"]) for pod in active)
         if self._cluster.clock.now() < max(created, self._start) + STARTUP_PERIOD:
             return None
+        # Pods that were waiting get the room of a finished one. Those of other Jobs stand still in this trial.
+        store = self._cluster.store
+        for pod in filter(None, map(store.get_by_uid, self._cluster.experiment.log.decisions)):
+            is_task = pod.get_object()["spec"].get("restartPolicy", "Always") != "Always"
+            if is_task and self._job.uid not in pod.owners:
+                rival = find_workload(store, pod.get_object())
+                return _Bound(f"it has waited for {rival.display_name}, which would take its room")
         placement = PlacementReporter(self._cluster, {}).describe_existing(active[0])
         return JobFailure(f"a later pod would not run: {placement.note or placement.message}")
 
