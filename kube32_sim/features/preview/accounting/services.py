@@ -11,6 +11,7 @@ from kube32_sim.client import DEVICES
 from kube32_sim.features.preview.accounting.omissions import Omission
 from kube32_sim.features.preview.accounting.pod_fates import Fate, PodFates
 from kube32_sim.features.preview.cluster_copy.backends import Backend
+from kube32_sim.features.preview.cluster_copy.change_log import find_workload
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS, WORKLOAD_KINDS
 from kube32_sim.features.preview.warnings import Kind
@@ -124,7 +125,8 @@ def iter_port_failures(cluster: ClusterCopy, fates: PodFates) -> Iterator[str]:
         if is_headless or all(change != "down" for _, change in _iter_port_changes(cluster, key, backend, departed)):
             continue
         pods = [pod.get_object() for pod in cluster.backends.iter_ready_pods(backend)]
-        if not any(_has_port(pods, port) for port in spec["ports"]):
+        may_get_sidecar = any(find_workload(cluster.store, pod) in cluster.unknown_injections for pod in pods)
+        if not may_get_sidecar and not any(_has_port(pods, port) for port in spec["ports"]):
             yield f"Service {key} would have no endpoints on any port: give targetPort the name of a container's port"
 
 

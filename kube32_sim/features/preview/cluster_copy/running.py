@@ -131,6 +131,7 @@ class ClusterCopy:
         scores_by_reports: A board's score changes when it reports the pods that it has started.
         reserved_names: The (namespace, name) pairs that generated pod names must avoid.
         on_webhook: Answers in place of each matching admission webhook.
+        unknown_injections: The workloads to whose pods a mutating webhook may add something that the copy lacks.
         on_pod_created: Called with 1 for each new pod.
     """
 
@@ -151,6 +152,7 @@ class ClusterCopy:
         self.admission = admission
         self.reserved_names: set[tuple[str, str]] = set()
         self.on_webhook: WebhookStandIn = lambda webhook, request, is_mutating: None
+        self.unknown_injections: set[Workload] = set()
         self.on_pod_created: Callable[[int], object] = ignore_progress
         algorithm = create_algorithm(profile, state.scheduler_config, state.firmware, strict=self.is_strict)
         has_boards = any(map(reports_free_resources, state.nodes))

@@ -1,6 +1,7 @@
 """Let the copy's scripts find out that a Service does not exist, and nothing else about the network."""
 
 from kube32_sim.kubelet.runtime.scripts.network import ClusterNetwork, _Service
+from kube32_sim.storage.objects import StoredObject
 
 
 class MissingServices(ClusterNetwork):
@@ -17,3 +18,7 @@ class MissingServices(ClusterNetwork):
 
     def find_by_address(self, address: str) -> None:
         return None
+
+    def _has_custom_resource(self, crd: StoredObject, namespace: str) -> bool:
+        """Let the request fail, so that `find_doubt_about_services` can name the operator in a warning."""
+        return False

@@ -69,7 +69,11 @@ class StandIns:
             kind = Kind.EVICTION_WEBHOOK if request.subresource == "eviction" else Kind.WEBHOOK_NOT_CALLED
             cluster.warnings.add(kind, f'"{webhook.name}"', request=subject)
         sample = cluster.loaded.samples.get(workload) if workload else None
-        if sample is None or not is_mutating or request.old is not None:
+        if group_resource != PODS or request.subresource or not is_mutating or request.old is not None:
+            return None
+        if sample is None:
+            if webhook.name != UNKNOWN_WEBHOOK:
+                cluster.unknown_injections.add(find_workload(cluster.store, obj))
             return None
         spec = repeat_injection(sample, obj["spec"], is_pinned=is_tied_to_node(obj))
         if spec == obj["spec"]:

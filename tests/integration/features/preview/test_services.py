@@ -16,6 +16,7 @@ from tests.integration.features.preview.exports import (
     running,
     service,
     updated,
+    webhook,
     workload,
     write_export,
 )
@@ -320,6 +321,14 @@ def build_api(*targets, **spec):
 
 def test_new_service_without_any_usable_port_is_a_no(failing_preview):
     assert "Service default/api would have no endpoints on any port" in failing_preview(NODES, build_api("htp", "tls"))
+
+
+@pytest.mark.parametrize(("kind", "exit_code"), [("Mutating", 0), ("Validating", 1)])
+def test_port_may_belong_to_a_sidecar_that_a_webhook_injects(preview_files, kind, exit_code):
+    injector = [webhook("inject", kind=kind), service("inject"), *running("inject", "a")]
+    result = preview_files([*NODES, *injector], build_api("proxy"))
+    assert result.exit_code == exit_code
+    assert "no ready pod has their named targetPort" in result.stderr
 
 
 @pytest.mark.parametrize(

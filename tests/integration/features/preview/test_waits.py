@@ -4,6 +4,7 @@ import pytest
 
 from tests.integration.features.preview.exports import job, service, shell, write_export
 from tests.integration.features.preview.helpers import machine, named, web
+from tests.support import crds
 
 CLUSTER = [machine("a"), service("other")]
 NEEDS = "it needs db.default.svc.cluster.local, which is the name of no Service"
@@ -83,3 +84,20 @@ def test_export_counts_only_for_the_namespaces_that_it_has(preview_files, namesp
 
 def test_service_of_the_api_server_need_not_be_exported(passing_preview):
     assert "Deployment/web" not in passing_preview(CLUSTER, [waiting_for("kubernetes.default.svc")])
+
+
+DATABASES = crds.definition_manifest("databases", "Database")
+DATABASE = named("example.com/v1", "Database", "db")
+
+
+@pytest.mark.parametrize("host", ["db.default.svc", "db"])
+def test_custom_resource_of_a_live_cluster_may_create_the_service(preview_simulator, host):
+    result = preview_simulator([DATABASES, DATABASE], [waiting_for(host)])
+    assert result.exit_code == 0
+    assert "the custom resources of example.com, whose operator may create it" in result.stderr
+
+
+def test_short_name_that_an_operator_may_provide_gets_a_warning_too(preview_simulator):
+    result = preview_simulator([DATABASES], [waiting_for("db"), DATABASE])
+    assert result.exit_code == 0
+    assert "the operator of Database/db may create it" in result.stderr
