@@ -68,7 +68,6 @@ class SchedulingAlgorithm(ABC):
         follows_linux_kubelet: It counts resources and host ports as a Linux kubelet does, which therefore admits every
             pod that it places. It knows nothing of what a board charges.
         breaks_ties_at_random: The scheduler that it imitates may choose any of the best nodes, whatever their names.
-        spreads_by_default: It spreads replicas over nodes and zones even if they do not ask for that.
     """
 
     name: ClassVar[str]
@@ -79,7 +78,6 @@ class SchedulingAlgorithm(ABC):
     has_plugin_filters: ClassVar[bool] = False
     follows_linux_kubelet: ClassVar[bool] = False
     breaks_ties_at_random: ClassVar[bool] = False
-    spreads_by_default: ClassVar[bool] = False
 
     def __init__(self) -> None:
         self.cache = SchedulerCache(self.model)

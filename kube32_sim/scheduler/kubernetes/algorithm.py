@@ -25,7 +25,6 @@ class KubernetesAlgorithm(PluginAlgorithm):
     binds_on_creation = False
     follows_linux_kubelet = True
     breaks_ties_at_random = True
-    spreads_by_default = True
 
     def __init__(self, config: SchedulerConfig = DEFAULT_CONFIG) -> None:
         self.config = config

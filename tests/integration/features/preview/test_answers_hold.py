@@ -1,5 +1,6 @@
 """Do what the answers of previews say in a running cluster, and check that they hold."""
 
+import random
 from dataclasses import replace
 
 import pytest
@@ -28,6 +29,7 @@ from tests.integration.features.preview.acting.scenarios import (
     apply,
     build_node,
     build_workload,
+    generate_scenario,
     get_pod_spec,
 )
 
@@ -769,3 +771,11 @@ def test_failure_is_a_race_if_small_pods_can_crowd_on_the_nodes_that_the_last_la
 
 def test_kestrel_ranks_a_former_preemptor_as_its_copy_does():
     assert check_random_question("explain-pending", "kestrel", 9619)[0] in ("yes", "no")
+
+
+def test_purchase_to_survive_a_node_considers_zones_that_no_pod_selects():
+    """Five boards like n1 in zone b are enough. It takes six like n0 in zone a."""
+    scenario = generate_scenario(random.Random("nodes-survive kube32 105"), "kube32")
+    answer = ask_about(scenario, "--nodes-needed", "--survive", "node")
+    assert answer.is_yes
+    assert answer.status["nodesNeeded"]["total"] == 5

@@ -2,7 +2,14 @@
 
 import pytest
 
-from tests.integration.features.preview.acting.scenarios import CONTROL_PLANE, ZONE, build_node, build_workload
+from tests.integration.features.preview.acting.scenarios import (
+    CONTROL_PLANE,
+    HOSTNAME,
+    ZONE,
+    Scenario,
+    build_node,
+    build_workload,
+)
 from tests.integration.features.preview.exports import running, write_export
 from tests.integration.features.preview.helpers import DRAIN, SURVIVE, machine, requesting, status_of, web
 from tests.support import objects
@@ -100,6 +107,19 @@ def test_race_strands_only_as_many_pods_as_the_worst_order(preview_files, memory
     assert len(drain["stranded"]) == stranded
 
 
+@pytest.mark.parametrize(("taken", "stranded"), [("100Ki", 1), ("4Ki", 0)])
+def test_ten_pods_that_move_to_nine_places_on_boards_strand_one(run_cli, taken, stranded):
+    """Each board has two places of 96Ki, unless a resident takes one."""
+    zone_a, zone_b = ([build_node(f"{zone}{number}", "esp32", zone) for number in range(5)] for zone in "ab")
+    moving = [build_workload("Deployment", "large", "96Ki", 9), build_workload("Deployment", "small", "64Ki")]
+    resident = build_workload("Deployment", "resident", taken, nodeSelector={HOSTNAME: "b0"})
+    with Scenario({}, zone_a, [*moving, *zone_b, resident], []).start() as cluster:
+        result = run_cli("preview", "--server", cluster.url, "--survive", "zone", "-o", "json")
+    loss_of_a = status_of(result)["survival"]["losses"][0]
+    assert loss_of_a["moved"] == 10
+    assert len(loss_of_a["stranded"]) == stranded
+
+
 @pytest.mark.parametrize(
     ("cpu", "start"), [("3", "No. 1 pod would not run elsewhere: "), ("1", "The drain of node a finishes")]
 )
@@ -134,3 +154,16 @@ def test_count_that_stopped_evictions_limit_names_them(preview_files, workers, s
     assert "Limiting factor without a failure: insufficient cpu" in result.stdout
     assert ("because Kubernetes would stop evicting pods" in result.stdout) == stops
     assert ("Kubernetes slows or stops its evictions" in result.stderr) == stops
+
+
+@pytest.mark.parametrize(
+    "stranded",
+    [build_workload("Deployment", "pinned", "1Gi", nodeSelector={ZONE: "two"}), build_workload("Pod", "bare", "1Gi")],
+    ids=["selector", "no controller"],
+)
+def test_refusal_does_not_blame_a_limited_zone_for_another_cause(preview_files, stranded):
+    nodes = [machine("hub", {ZONE: "one", CONTROL_PLANE: ""}), machine("a", {ZONE: "one"}), machine("b", {ZONE: "two"})]
+    nodes[0]["spec"]["taints"] = [TAINT]
+    result = preview_files(nodes, [stranded], "--nodes-needed", "--survive", "zone", "--workers-only")
+    assert result.exit_code == 1
+    assert "limits the number of workers" not in result.stderr

@@ -170,7 +170,7 @@ async def _finish_purchase(
         answer = replace(answer, survival=result.survival)
         cluster.warnings.extend(result.warnings)
     if result.shortfall.stranded:
-        cluster.warnings.add(Kind.ZONE_LIMITED, estimate.zone_limits)
+        cluster.warnings.add(Kind.ZONE_LIMITED, estimate.list_limiting_zones(min(result.pods + 1, MAX_NODES)))
     if result.luckier:
         race = describe_race(cluster, result.timing, result.luckier)
         cluster.warnings.add(Kind.RACE, answer.nodes_first.unplaced or "all pods", race=race)
@@ -200,9 +200,9 @@ def _list_templates(
     specs += (pod.get_object()["spec"] for pod in (cluster.store.list(PODS) if failures else ()))
     selecting = [orjson.dumps(specs)]
     fails_zones = failures is not None and failures.domain_type != NODE
-    # kube-scheduler spreads replicas over zones even if they do not ask for it, which decides what a lost node has had.
-    spreads = failures is not None and cluster.scheduler.algorithm.spreads_by_default
-    templates = list_node_templates(cluster, selecting, in_every_zone=fails_zones or spreads)
+    # The zone of a new node can decide what a lost node has had, even if no pod selects it. kube-scheduler spreads
+    # replicas over zones, and every scheduler breaks ties by name, which a new node takes from its zone's model.
+    templates = list_node_templates(cluster, selecting, in_every_zone=failures is not None)
     # A node without a zone would seem to be the best buy, only because no failure of a zone takes it.
     return [template for template in templates if template.zone or not fails_zones]
 

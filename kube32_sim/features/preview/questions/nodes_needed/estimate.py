@@ -18,7 +18,7 @@ from typing import NamedTuple
 from kube32_controllers.upstream.node_lifecycle import TAINT_INTERVAL
 from kube32_controllers.upstream.node_zones import LARGE_ZONE_SIZE, ZoneRateLimiter
 
-from kube32_sim.apimachinery.meta import get_labels, get_name, get_namespaced_name, get_nested
+from kube32_sim.apimachinery.meta import get_controller_of, get_labels, get_name, get_namespaced_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import is_node_ready, reports_free_resources
 from kube32_sim.apis.core.pod.state import is_active
@@ -135,6 +135,10 @@ class Estimate:
         self._conditions = {(item.per_node, item.loses_new_node): item for item in conditions}.values()
         zones = failures if cluster.traits.limits_zone_evictions and not fails_single_nodes else {}
         self.zone_limits = dict(self._iter_zone_limits(state.nodes, zones))
+        failing = {node for nodes in failures.values() for node in nodes}
+        self._loses_bare_pod = any(
+            _get_node(pod) in failing and not is_tied_to_node(pod) and get_controller_of(pod) is None for pod in pods
+        )
         self._ranked: list[list[Purchase]] = [[(0,) * len(samples)]]
 
     def may_suffice(self, purchase: Purchase) -> bool:
@@ -165,6 +169,13 @@ class Estimate:
     def is_worth_a_trial(self, purchase: Purchase) -> bool:
         """Return whether the scheduler alone finds room for all pods, also after each failure, if nodes come first."""
         return self._rehearsal.places_all(purchase, with_failures=True)
+
+    def list_limiting_zones(self, plenty: int) -> list[str]:
+        """Return the zones with limits, unless pods would be stranded even with `plenty` nodes of each template."""
+        if not self.zone_limits or self._loses_bare_pod:
+            return []
+        count = len(self._samples)
+        return list(self.zone_limits) if self.is_worth_a_trial((plenty,) * count) else []
 
     def _rate(self, purchase: Purchase) -> tuple[bool, list[float], int, Purchase]:
         """Among equals, prefer an even mix, which suits pods that spread over zones, and then smaller nodes."""
