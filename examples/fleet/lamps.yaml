@@ -15,4 +15,4 @@ spec:
         - name: lamp
           image: wasm://embedded/echo
           resources:
-            requests: { memory: 24Ki, esp32.io/gpio: "2" }
+            requests: { memory: 34Ki, esp32.io/gpio: "2" }
