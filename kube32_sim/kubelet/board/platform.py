@@ -49,6 +49,7 @@ class BoardPlatform(Platform):
             runs_hooks=False,
             reports_assumptions=False,
             delays_volume_updates=False,
+            balances_requests=False,
         )
         self._rules = rules
 
