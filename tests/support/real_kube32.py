@@ -93,7 +93,8 @@ def build_cluster(manifests: Sequence[JsonObject]) -> list[JsonObject]:
 def build_device_with_driver() -> tuple[JsonObject, JsonObject]:
     """Return the Device `t` and its running pod."""
     device = store(build_manifest("Device", "t", {"driver": "chip-temp", "nodeName": "n", "activation": "Always"}))
-    container = {"name": "driver", "image": "wasm://embedded/driver-chip-temp", "ports": [{"containerPort": 7000}]}
+    ports = [{"name": "http", "containerPort": 7000}]
+    container = {"name": "driver", "image": "wasm://embedded/driver-chip-temp", "ports": ports}
     metadata = {"labels": {}, "annotations": {"kube32.io/device-hash": "0123456789abcdef"}}
     return device, build_running_pod(
         "t-driver", {"metadata": metadata, "spec": {"containers": [container]}}, {}, device

@@ -178,7 +178,8 @@ def test_context_selects_cluster_user_and_namespace(tmp_path: Path, monkeypatch:
     (tmp_path / ".kube/config").write_text(json.dumps(document))
     assert find_access("", "", {}, context="prod") == Access("https://prod", token="t", namespace="n")
     assert find_access("other", "", {}, context="prod") == Access("https://other", token="t", namespace="n")
-    assert find_access("http://other", "", {}, context="prod") == Access("http://other", namespace="n")
+    in_the_clear = find_access("http://other", "", {}, context="prod")
+    assert in_the_clear == Access("http://other", namespace="n", has_withheld_credentials=True)
 
 
 @pytest.mark.parametrize(

@@ -49,9 +49,9 @@ def test_a_job_does_not_reconsider_old_failures(name, monkeypatch):
     remembered = []
     original = job_controller.reconcile_job
 
-    def reconcile_job(job, pods, now, failed_pods=None):
+    def reconcile_job(job, pods, now, failed_pods=None, **options):
         remembered.append(sum(pod["status"]["phase"] == "Failed" for pod in pods) + len(failed_pods or ()))
-        return original(job, pods, now, failed_pods)
+        return original(job, pods, now, failed_pods, **options)
 
     monkeypatch.setattr(job_controller, "reconcile_job", reconcile_job)
     worker.CASES[name].function(Run(75))  # More than 25 pods fail.
