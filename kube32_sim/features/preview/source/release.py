@@ -68,7 +68,7 @@ def _detect_from_nodes(state: ClusterState) -> Detection | None:
 
 
 def _get_version(node: JsonObject) -> str:
-    return get_annotations(node).get(FIRMWARE_VERSION, "")
+    return str(get_annotations(node).get(FIRMWARE_VERSION, ""))
 
 
 def _get_release(node: JsonObject) -> tuple[int, int]:
