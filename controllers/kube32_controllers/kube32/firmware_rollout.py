@@ -9,7 +9,12 @@ from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_na
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import kube32
 from kube32_sim.apis.core.node_state import CONTROL_PLANE_LABEL
-from kube32_sim.apis.kube32.strategy import get_rollout_digest, is_rollout_active
+from kube32_sim.apis.kube32.strategy import (
+    DISPLACEMENT_SUFFIX,
+    get_rollout_digest,
+    is_rollout_active,
+    is_rollout_displaced,
+)
 from kube32_sim.client import BLOBS, FIRMWARE_ROLLOUTS, NODES, Resource
 from kube32_sim.client.runtime.controller import (
     Action,
@@ -39,7 +44,7 @@ class FirmwareRolloutController(Controller):
     Only one rollout can be active at a time, so all rollouts share one reconcile key.
 
     Args:
-        only_first: Act only on the first rollout by name, even a finished one, and fail all others. Follows
+        only_first: Act only on the oldest rollout, even a finished one, and fail all others. Follows
             `src/controller/firmware_rollout_controller.cpp` of kube32.
     """
 
@@ -68,7 +73,7 @@ class FirmwareRolloutController(Controller):
         rollouts = lister.list(FIRMWARE_ROLLOUTS)
         if not self._only_first:
             return self._reconcile_rollouts(rollouts, lister, now)
-        rollouts = sorted(rollouts, key=get_name)
+        rollouts = sorted(rollouts, key=_rank_by_age)
         failures = (_build_displacement_patch(other, get_name(rollouts[0])) for other in rollouts[1:])
         result = self._reconcile_rollouts(rollouts[:1], lister, now)
         return replace(result, actions=(*failures, *result.actions))
@@ -172,9 +177,20 @@ def _build_completion_actions(rollout: JsonObject, phase: str, message: str, **s
     return patch, _build_event(rollout, phase, message)
 
 
+def _rank_by_age(rollout: JsonObject) -> tuple[str, bool, bool, int]:
+    """Return a key that sorts the oldest rollout first.
+
+    Timestamps have whole seconds. Within one second, the rollout that has been acted on comes first, then those that
+    it has displaced, and then new ones in the order of their writes.
+    """
+    metadata = rollout["metadata"]
+    is_new = "phase" not in rollout["status"]
+    return metadata["creationTimestamp"], is_new, is_rollout_displaced(rollout), int(metadata["resourceVersion"])
+
+
 def _build_displacement_patch(rollout: JsonObject, first: str) -> Patch:
-    """Fail a rollout that is not the first by name. Like kube32, erase its progress, and record no Event."""
-    message = f"FirmwareRollout {first} comes first by name, and only that one is acted on"
+    """Fail a rollout that is not the oldest. Like kube32, erase its progress, and record no Event."""
+    message = f"FirmwareRollout {first} is older{DISPLACEMENT_SUFFIX}"
     return build_status_patch(
         FIRMWARE_ROLLOUTS, rollout, phase="Failed", message=message, node="", version="", updatedNodes=0, totalNodes=0
     )

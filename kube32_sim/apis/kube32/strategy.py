@@ -18,6 +18,8 @@ from kube32_sim.apis.base_strategies import SpecStrategy
 from kube32_sim.apis.kube32 import GROUP, is_sha256
 from kube32_sim.apis.validation import validate_non_negative, validate_optional_enum
 
+DISPLACEMENT_SUFFIX = ", and only that one is acted on"
+
 
 class DeviceDriver(NamedTuple):
     """A built-in device driver.
@@ -180,6 +182,12 @@ def get_rollout_digest(rollout: JsonObject) -> str:
 
 def is_rollout_active(rollout: JsonObject) -> bool:
     return rollout.get("status", {}).get("phase") not in ("Complete", "Failed")
+
+
+def is_rollout_displaced(rollout: JsonObject) -> bool:
+    """Return whether a rollout has failed because an older one exists. Its status has no field for the reason."""
+    message: str = rollout.get("status", {}).get("message", "")
+    return message.endswith(DISPLACEMENT_SUFFIX)
 
 
 STRATEGIES: dict[tuple[str, str], Strategy] = {

@@ -19,9 +19,7 @@ class RolloutWarningHook(KindHook):
         existing = [stored.name for stored in self._store.list(FIRMWARE_ROLLOUTS)]
         if not existing or get_name(write.obj) in existing:
             return
-        _, *others = sorted([*existing, get_name(write.obj)])
         write.warnings.append(
-            "kube32 acts only on the first FirmwareRollout by name, even a finished one, so real boards would mark "
-            f"{format_noun_and_names('rollout', others)} Failed; delete {format_noun_and_names('rollout', existing)} "
-            "before you create another"
+            "kube32 acts only on the oldest FirmwareRollout, even a finished one, so real boards would mark this one "
+            f"Failed; delete {format_noun_and_names('rollout', existing)} before you create another"
         )

@@ -71,7 +71,6 @@ class Explainer:
         self._commands = commands
         self._firmware = get_firmware(options.firmware)
         self._forecast = forecast
-        self._is_strict = options.strict
         self._traits = options.traits
         self._runtime = runtime
         self._registry = registry
@@ -127,9 +126,7 @@ class Explainer:
             status["problems"] += firmware.describe_wait(rollout, node)
         if self._forecast is not None:
             status["upcoming"] = self._forecast.describe_rollout(rollout)
-        # The rollout's own message names the first one, so this needs no further permission.
-        first = min(each.name for each in self._registry.store.list(stored.group_resource)) if self._is_strict else None
-        if hint := firmware.find_hint(rollout, node, first, self._commands):
+        if hint := firmware.find_hint(rollout, node, self._commands):
             status["hints"] = [hint]
 
     def _add_problems(self, status: JsonObject, user: User, target: ObjectRef, stored: StoredObject) -> None:

@@ -6,7 +6,7 @@ from kube32_sim.apimachinery.output.terminal import pluralize
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import kube32
 from kube32_sim.apis.core.node_state import is_node_ready
-from kube32_sim.apis.kube32.strategy import get_rollout_digest
+from kube32_sim.apis.kube32.strategy import get_rollout_digest, is_rollout_displaced
 from kube32_sim.apis.sim.annotations import FAULT, get_node_fault
 
 KIND = "FirmwareRollout"
@@ -63,18 +63,16 @@ def has_failed(rollout: JsonObject) -> bool:
     return (rollout.get("status") or {}).get("phase") == "Failed"
 
 
-def find_hint(rollout: JsonObject, node: JsonObject | None, first: str | None, commands: Commands) -> str | None:
+def find_hint(rollout: JsonObject, node: JsonObject | None, commands: Commands) -> str | None:
     """Return the remedy, if there is one.
 
     Args:
         node: The node that the rollout's status names.
-        first: The name of the only rollout that the controller acts on, or None if it acts on any.
     """
-    if first not in (None, get_name(rollout)):
+    if is_rollout_displaced(rollout):
         return (
-            f"kube32 acts only on the first FirmwareRollout by name, even a finished one; delete {first} and any other "
-            f"that sorts before {get_name(rollout)}, then delete {get_name(rollout)} and create it again, because a "
-            "failed rollout never continues"
+            "kube32 acts only on the oldest FirmwareRollout, even a finished one; delete the older ones, then delete "
+            f"{get_name(rollout)} and create it again, because a failed rollout never continues"
         )
     if node is not None and get_node_fault(node).kind == "bad-firmware":
         heal = commands.kubectl("annotate", "node", get_name(node), f"{FAULT}-")

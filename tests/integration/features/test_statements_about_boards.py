@@ -105,7 +105,7 @@ RESPONSE_TEXTS = {
     "replaces the whole Node": EARLY,
     "spec.updateStrategy.type: kube32 sets no default": EARLY,
     "accepts a second create and a stale update": EARLY,
-    "acts only on the first FirmwareRollout": EARLY,
+    "acts only on the oldest FirmwareRollout": EARLY,
     "keeps no rollout history": EARLY,
     "has no StatefulSet controller": EARLY,
     "Helm would wait forever": EARLY,

@@ -204,14 +204,14 @@ async def test_bad_firmware_outlasts_a_restart_of_the_server(tmp_path, seconds):
 
 
 @only_strict
-async def test_strict_rollout_fails_while_a_finished_one_comes_first_by_name(cluster, api):
+async def test_strict_rollout_fails_while_a_finished_one_exists(cluster, api):
     await upload(api)
     await roll_out(cluster, "v2")
     await cluster.advance(90)
     await roll_out(cluster, "v3")
     assert await status_after(cluster, 1, "v3") == {
         "phase": "Failed",
-        "message": "FirmwareRollout v2 comes first by name, and only that one is acted on",
+        "message": "FirmwareRollout v2 is older, and only that one is acted on",
         "updatedNodes": 0,
         "totalNodes": 0,
     }
@@ -224,23 +224,20 @@ async def test_strict_rollout_fails_while_a_finished_one_comes_first_by_name(clu
 
 
 @only_strict
-@pytest.mark.parametrize("seconds", [2, 90], ids=["progressing", "complete"])
-async def test_strict_rollout_with_an_earlier_name_fails_the_existing_one(cluster, api, seconds):
+@pytest.mark.parametrize("seconds", [0, 2, 90], ids=["same second", "progressing", "complete"])
+async def test_strict_rollout_fails_beside_an_older_one_with_a_later_name(cluster, api, seconds):
     await upload(api)
     await roll_out(cluster, "v9")
     await cluster.advance(seconds)
     await roll_out(cluster, "v10")
-    assert (await status_after(cluster, 90, "v10"))["phase"] == "Complete"
-    status = await status_after(cluster, 0, "v9")
-    assert (status["phase"], status["updatedNodes"]) == ("Failed", 0)
-    assert status.keys().isdisjoint({"node", "version"})
+    assert (await status_after(cluster, 90, "v10"))["phase"] == "Failed"
+    assert (await status_after(cluster, 0, "v9"))["phase"] == "Complete"
 
 
 @only_strict
-async def test_strict_rollout_that_is_displaced_releases_its_node(cluster, api):
+async def test_strict_rollout_that_fails_keeps_its_reason_beside_one_of_the_same_second(cluster, api):
+    await set_node_fault(cluster, WORKER, "bad-firmware")
     await upload(api)
     await roll_out(cluster, "v9")
-    await cluster.advance(2)
-    await roll_out(cluster, "v10", sha256="0" * 64)
-    await cluster.advance(60)
-    assert await firmware_of(cluster, WORKER) == ("UpToDate", "ota_0", "Confirmed")
+    await roll_out(cluster, "v10")
+    assert "bad-firmware" in (await status_after(cluster, 90, "v9"))["message"]

@@ -1,4 +1,4 @@
-"""A second FirmwareRollout gets a warning, because real boards act only on the first by name."""
+"""A second FirmwareRollout gets a warning, because real boards act only on the oldest."""
 
 import pytest
 
@@ -9,11 +9,11 @@ async def create(api, name):
     return await api("POST", ROLLOUTS, {"metadata": {"name": name}, "spec": {"sha256": "0" * 64}})
 
 
-@pytest.mark.parametrize(("name", "failed"), [("v3", "v3"), ("v10", "v2")])
-async def test_second_rollout_is_told_which_would_fail_and_which_to_delete(api, name, failed):
+@pytest.mark.parametrize("name", ["v3", "v10"])
+async def test_second_rollout_is_told_that_it_would_fail_and_which_to_delete(api, name):
     assert (await create(api, "v2")).header("Warning") == ""
     warning = (await create(api, name)).header("Warning")
-    assert f"real boards would mark rollout {failed} Failed; delete rollout v2 before" in warning
+    assert "real boards would mark this one Failed; delete rollout v2 before" in warning
 
 
 async def test_write_that_adds_no_rollout_gets_no_warning(api):

@@ -89,5 +89,14 @@ async def test_strict_rollout_that_is_not_the_first_says_what_to_delete():
         await fleet.settle()
         await roll_out(fleet)
         status = await explain(fleet)
-    assert status["problems"] == ["FirmwareRollout v1 comes first by name, and only that one is acted on"]
-    assert "delete v1 and any other that sorts before v2, then delete v2 and create it again" in status["hints"][0]
+    assert status["problems"] == ["FirmwareRollout v1 is older, and only that one is acted on"]
+    assert "delete the older ones, then delete v2 and create it again" in status["hints"][0]
+
+
+async def test_finished_rollout_is_not_blamed_under_a_firmware_that_ignores_it():
+    async with Engine(clock="virtual", strict=True, firmware="0.2") as fleet:
+        await fleet.client.create(FIRMWARE_ROLLOUTS, "", {"metadata": {"name": "v1"}, "spec": {"sha256": "0" * 64}})
+        await fleet.settle()
+        await roll_out(fleet)
+        status = await explain(fleet)
+    assert "acts only on" not in str(status)
