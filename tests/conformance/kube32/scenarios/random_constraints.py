@@ -62,13 +62,18 @@ def draw_node(random: Random, name: str) -> JsonObject:
     }
     spec = {"taints": draw_taints(random), "unschedulable": random.random() < 0.08}
     result = node(name, draw_resources(random), labels=labels, status=status, **spec)
-    result["metadata"]["annotations"] = select(
+    annotations = select(
         random,
         (0.06, "kube32.io/firmware", DIGESTS[0]),
         (0.5, "kube32.io/firmware-sha256", DIGESTS[0]),
         (0.2, "kube32.io/firmware-failed", DIGESTS[0]),
         (0.8, "kube32.io/firmware-state", random.choice(["Verifying", *["Confirmed"] * 30])),
     )
+    is_installed = "kube32.io/firmware-sha256" in annotations and "kube32.io/firmware-state" in annotations
+    if "kube32.io/firmware" in annotations and "kube32.io/firmware-failed" not in annotations and not is_installed:
+        # At a time that varies, kube32 withdraws a target that no rollout has set. This state keeps the node updating.
+        annotations["kube32.io/firmware-state"] = "Verifying"
+    result["metadata"]["annotations"] = annotations
     return result
 
 
