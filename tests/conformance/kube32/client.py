@@ -11,6 +11,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from tests.support.waiting import WAIT_TIMEOUT
 
 JSON = "application/json"
+PROTOBUF = "application/vnd.kubernetes.protobuf"
 MERGE_PATCH = "application/merge-patch+json"
 STRATEGIC_PATCH = "application/strategic-merge-patch+json"
 JSON_PATCH = "application/json-patch+json"

@@ -67,11 +67,22 @@
   facts:
     kubelets.ignored_fields:
       "resource-field": "Running ready"
+    kubelets.variables:
+      "file-key": "Running ready"
+    warnings.immutable_secret:
+      "change it": 422
     warnings.capitalized_watch:
       "the answer is a list": false
     warnings.unconverted_and_mutable_data:
       "data of a Secret with stringData": {"key": "dmFsdWU="}
       "change an immutable ConfigMap": 422
+
+- reason: Without strict mode, a finished FirmwareRollout does not block the next, which gets a warning.
+  firmwares: ["0.1"]
+  mode: default
+  facts:
+    warnings.second_rollout:
+      "phases": ["Complete", "Complete"]
 
 - reason: >-
     We do not run modules, and warn about the result. A bare pod keeps running and a Job's pod succeeds, unless a
@@ -207,6 +218,27 @@
       "log?sinceTime=2100-01-01T00:00:00Z": ""
       "node metrics that match no label": 0
 
+- reason: A deletion's event has the deletion's version, so a client can resume its watch there.
+  facts:
+    api.watch_after_deletion:
+      "resume from DELETED": ["ADDED last"]
+
+- reason: During a back-off, the previous log is that of the attempt which has just crashed, as on Kubernetes.
+  facts:
+    kubelets.previous_log:
+      "back-off 1: code": 200
+      "back-off 1: equals the current log": true
+      "back-off 2: equals the current log": true
+
+- reason: We read every field of a protobuf body, and the legacy field path spec.host, as Kubernetes does.
+  facts:
+    api.protobuf_template:
+      "keeps ownerReferences": true
+      "keeps nodeSelector": true
+      "keeps containers.0.env": true
+    kubelets.variables:
+      "legacy-host": "Running ready"
+
 - reason: kubectl prints what it would on Kubernetes.
   facts:
     kubectl.tables:
@@ -292,6 +324,12 @@
     node_lifecycle.report_without_renewal:
       "the node": {"conditions": ["Ready=Unknown NodeStatusUnknown"], "taints": ["node.kubernetes.io/unreachable:NoSchedule with timeAdded", "node.kubernetes.io/unreachable:NoExecute with timeAdded"]}
       "a new pod's node": null
+
+- reason: We add no timestamps to a script's conditions, so its author sees what the script has sent.
+  firmwares: ["0.1"]
+  facts:
+    strict_mode.scripted_statuses:
+      "fields of its condition": ["reason", "status", "type"]
 
 - reason: A script that registers its node as not ready gets a full Lease to start up.
   facts:

@@ -3,8 +3,9 @@
 import json
 from typing import Any
 
+from kube32_sim.apimachinery.serializer import protobuf
 from kube32_sim.apimachinery.types import JsonObject
-from tests.conformance.kube32.client import JSON, JSON_PATCH, MERGE_PATCH, STRATEGIC_PATCH, pick
+from tests.conformance.kube32.client import JSON, JSON_PATCH, MERGE_PATCH, PROTOBUF, STRATEGIC_PATCH, pick
 from tests.conformance.kube32.objects import (
     CONFIG_MAPS,
     DAEMON_SETS,
@@ -31,7 +32,7 @@ from tests.conformance.kube32.objects import (
     service,
     workload,
 )
-from tests.conformance.kube32.scenario import scenario
+from tests.conformance.kube32.scenario import STRICT_ONLY, scenario
 from tests.conformance.kube32.server import NEVER, WITHOUT_RETRIES, Server
 
 SAMPLES = {
@@ -162,6 +163,32 @@ def watches(server: Server) -> None:
         server.delete(f"{PODS}/p")
         server.remove_pod("p")
         server.note("a pod's life, as its kubelet sees it", watch.read_until("DELETED p"))
+
+
+@scenario(WITHOUT_RETRIES, modes=STRICT_ONLY)
+def watch_after_deletion(server: Server) -> None:
+    server.create(CONFIG_MAPS, config_map("old"), config_map("busy"))
+    for index in range(40):  # more than the changes that kube32 keeps
+        server.patch(f"{CONFIG_MAPS}/busy", {"data": {"key": str(index)}})
+    with server.watch(f"{CONFIG_MAPS}?resourceVersion={server.get(CONFIG_MAPS)['metadata.resourceVersion']}") as watch:
+        server.delete(f"{CONFIG_MAPS}/old")
+        deletion = json.loads(watch.response.readline())
+    server.create(CONFIG_MAPS, config_map("last"))
+    with server.watch(f"{CONFIG_MAPS}?resourceVersion={pick(deletion, 'object.metadata.resourceVersion')}") as watch:
+        server.note(f"resume from {deletion['type']}", watch.read_until("last"))
+
+
+@scenario(WITHOUT_RETRIES, modes=STRICT_ONLY)
+def protobuf_template(server: Server) -> None:
+    main = container({"memory": "16Ki"}, env=[{"name": "A", "value": "1"}], ports=[{"containerPort": 7000}])
+    body = workload("Deployment", "web", {"containers": [main], "nodeSelector": {"zone": "x"}}, replicas=0)
+    body["metadata"]["ownerReferences"] = [{"apiVersion": "v1", "kind": "ConfigMap", "name": "c", "uid": "1"}]
+    data = protobuf.encode("apps/v1", "Deployment", body)
+    server.note("code", server.send("POST", DEPLOYMENTS, data, content_type=PROTOBUF).code)
+    stored = server.get(f"{DEPLOYMENTS}/web")
+    server.note("keeps ownerReferences", bool(stored["metadata.ownerReferences"]))
+    for field in ("nodeSelector", *(f"containers.0.{name}" for name in ("image", "ports", "env", "resources"))):
+        server.note(f"keeps {field}", bool(stored[f"spec.template.spec.{field}"]))
 
 
 @scenario(WITHOUT_RETRIES)

@@ -1,5 +1,6 @@
 """Each server's own kubelets. kube32's really run the modules."""
 
+from functools import partial
 from typing import Any
 
 import kubernetes
@@ -7,20 +8,24 @@ import kubernetes
 from kube32_sim.apimachinery.types import JsonObject
 from tests.conformance.kube32.client import pick
 from tests.conformance.kube32.objects import (
+    CONFIG_MAPS,
     JOBS,
     LEASES,
     NODES,
     PODS,
+    SECRETS,
     SERVICES,
     container,
     get_condition,
     get_name,
     inline_pod,
     list_conditions,
+    manifest,
     pod,
     service,
     workload,
 )
+from tests.conformance.kube32.placement import describe_placement
 from tests.conformance.kube32.scenario import STRICT_ONLY, scenario
 from tests.conformance.kube32.server import Server, Setup
 from tests.conformance.kube32.wasm import build_module
@@ -123,6 +128,86 @@ def ignored_fields(server: Server) -> None:
     }
     for warning, body in pods_by_warning.items():
         note_outcome(server, body, warning=warning)
+
+
+@scenario(WITH_KUBELETS, modes=STRICT_ONLY)
+def variables(server: Server) -> None:
+    wait_for_nodes(server)
+    server.create(CONFIG_MAPS, manifest("ConfigMap", "binary", binaryData={"key": "AA=="}))
+    server.create(SECRETS, manifest("Secret", "text", stringData={"key": "value"}))
+    sources = {
+        "binary-data": {"configMapKeyRef": {"name": "binary", "key": "key"}},
+        "string-data": {"secretKeyRef": {"name": "text", "key": "key"}},
+        "legacy-host": {"fieldRef": {"fieldPath": "spec.host"}},
+    }
+    for name, source in sources.items():
+        note_outcome(server, echo_pod(name, container(MEMORY, env=[{"name": "A", "valueFrom": source}])))
+    from_file = {"fileKeyRef": {"volumeName": "files", "path": "env", "key": "A", "optional": True}}
+    main = container(MEMORY, env=[{"name": "A", "valueFrom": from_file}])
+    body = echo_pod("file-key", main, volumes=[{"name": "files", "emptyDir": {}}])
+    note_outcome(server, body, warning="never starts this pod")
+
+
+@scenario(WITH_KUBELETS, modes=STRICT_ONLY)
+def warned_resources(server: Server) -> None:
+    wait_for_nodes(server)
+    claims = [{"name": name, "persistentVolumeClaim": {"claimName": name}} for name in ("first", "second")]
+    missing_pin = {"esp32.io/gpio-99": "1", **MEMORY}
+    pods_by_warning = {
+        "unknown resource": echo_pod("misspelled", container({"esp32.io/gpios": "99", **MEMORY})),
+        "only in the limits": echo_pod("pin-in-limits", container(MEMORY, missing_pin)),
+        "keep one claim": echo_pod("two-claims", volumes=claims),
+    }
+    for warning, body in pods_by_warning.items():
+        note_outcome(server, body, warning=warning)
+    response = server.post(PODS, pod("linux", MEMORY, nodeSelector={"kubernetes.io/os": "linux"}))
+    server.expect_warning(response, "matches no node")
+    server.note("linux", describe_placement(response.body))
+
+
+@scenario(WITH_KUBELETS, modes=STRICT_ONLY)
+def missing_modules(server: Server) -> None:
+    wait_for_nodes(server)
+    on_card = echo_pod("on-card", container(MEMORY, image="wasm://sd/missing"))
+    note_outcome(server, on_card, warning="ErrImagePull")
+    note_outcome(server, inline_pod("malformed", b"no module", **ON_FIRST_NODE), warning="StartError")
+    by_digest = echo_pod("by-digest", container(MEMORY, image="wasm://inline"))
+    by_digest["metadata"]["annotations"] = {"kube32.io/wasm-sha256": "ab" * 32}
+    note_outcome(server, by_digest, warning="names no stored module")
+
+
+@scenario(WITH_KUBELETS, modes=STRICT_ONLY)
+def container_restart_policy(server: Server) -> None:
+    wait_for_nodes(server)
+    body = inline_pod("once", build_module(), restartPolicy="Never", **ON_FIRST_NODE)
+    body["metadata"]["annotations"]["sim.kube32.io/run-seconds"] = "1"
+    body["spec"]["containers"][0]["restartPolicy"] = "Always"
+    note_outcome(server, body, warning="only by its pod's policy")
+
+
+@scenario(WITH_KUBELETS, modes=STRICT_ONLY)
+def previous_log(server: Server) -> None:
+    wait_for_nodes(server)
+    body = inline_pod("crasher", build_module(traps=True), **ON_FIRST_NODE)
+    body["metadata"]["annotations"] |= {
+        "sim.kube32.io/run-seconds": "1",
+        "sim.kube32.io/exit-code": "1",
+        "sim.kube32.io/log": "trap",
+    }
+    server.create(PODS, body)
+
+    def is_backing_off(restarts: int) -> bool:
+        status = server.get(f"{PODS}/crasher")["status.containerStatuses.0"] or {}
+        return pick(status, "state.waiting.reason") == "CrashLoopBackOff" and status["restartCount"] >= restarts
+
+    for restarts in (0, 1):
+        assert server.wait_for(partial(is_backing_off, restarts), timeout=60)
+        server.wait(3)  # The last lines arrive after the status.
+        previous, current = (
+            server.get(f"{PODS}/crasher/log?timestamps=true&previous={flag}") for flag in ("true", "false")
+        )
+        server.note(f"back-off {restarts + 1}: code", previous.code)
+        server.note(f"back-off {restarts + 1}: equals the current log", previous.data == current.data)
 
 
 @scenario(WITH_KUBELETS, modes=STRICT_ONLY)

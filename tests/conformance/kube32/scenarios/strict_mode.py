@@ -7,11 +7,14 @@ a scenario can only check the answer beyond both limits.
 import json
 from contextlib import ExitStack
 
+from kube32_sim.apimachinery.types import JsonObject
+from tests.conformance.kube32.client import PROTOBUF, pick
 from tests.conformance.kube32.objects import (
     CONFIG_MAPS,
     DEPLOYMENTS,
     ENDPOINTS,
     EVENTS,
+    LEASES,
     NAMESPACES,
     NODES,
     PODS,
@@ -19,7 +22,10 @@ from tests.conformance.kube32.objects import (
     SLICES,
     config_map,
     event,
+    get_name,
+    get_node,
     is_terminating,
+    lease,
     manifest,
     node,
     pod,
@@ -29,12 +35,27 @@ from tests.conformance.kube32.objects import (
 from tests.conformance.kube32.scenario import STRICT_ONLY, scenario
 from tests.conformance.kube32.server import NEVER, WITHOUT_RETRIES, Server, Setup
 
-PROTOBUF = "application/vnd.kubernetes.protobuf"
+DEVICES = "/apis/kube32.io/v1/namespaces/default/devices"
+ROLLOUTS = "/apis/kube32.io/v1/firmwarerollouts"
+DIGEST = "ab" * 32
+WITH_KUBE32_GROUP = ("0.1",)
+"""The real baseline has neither Devices nor FirmwareRollouts."""
 
 
 def read_version(server: Server) -> str:
     version: str = server.get(CONFIG_MAPS)["metadata.resourceVersion"]
     return version
+
+
+def add_updated_node(server: Server) -> None:
+    """Add a node that already runs the image of `rollout`, so that a rollout which counts is complete at once."""
+    board = node()
+    board["metadata"]["annotations"] = {"kube32.io/firmware-sha256": DIGEST, "kube32.io/firmware-state": "Confirmed"}
+    server.create(NODES, board)
+
+
+def rollout(name: str) -> JsonObject:
+    return manifest("FirmwareRollout", name, apiVersion="kube32.io/v1", spec={"sha256": DIGEST})
 
 
 def set_label(server: Server, name: str, value: str) -> None:
@@ -160,3 +181,56 @@ def responses(server: Server) -> None:
     server.post(f"{PODS}/p/log", "".join(lines).encode())
     kept = [int(line) for line in server.get(f"{PODS}/p/log").data.split()]
     server.note("the first and last of 300 long log lines are kept", [1 in kept, 300 in kept])
+
+
+@scenario(WITHOUT_RETRIES, modes=STRICT_ONLY)
+def scripted_statuses(server: Server) -> None:
+    server.create(NODES, node())
+    server.create(PODS, pod())
+    server.report("p", "ready")
+    status = server.get(f"{NODES}/a")["status"]
+    server.note("fields of a node's status", sorted(status))
+    server.note("fields of its condition", sorted(status["conditions"][0]))
+    server.note("a pod's status", server.get(f"{PODS}/p")["status"])
+
+
+@scenario(Setup(reconcile_interval=NEVER, is_persistent=True), modes=STRICT_ONLY)
+def exemptions_from_limits(server: Server) -> None:
+    annotations = {"filler": "x" * 70 * 1024}
+    server.note("an Event of 70 KiB", server.post(EVENTS, event("e", "Large", annotations=annotations)).code)
+    large_lease = lease("large") | {"metadata": {"name": "large", "annotations": annotations}}
+    server.note("a Lease of 70 KiB", server.post(LEASES, large_lease).code)
+
+
+@scenario(WITHOUT_RETRIES, modes=STRICT_ONLY)
+def slow_watcher(server: Server) -> None:
+    server.create(CONFIG_MAPS, manifest("ConfigMap", "c", data={"key": "x" * 60 * 1024}))
+    with server.watch(CONFIG_MAPS) as watch:
+        for index in range(120):  # enough to fill Linux's socket buffers, which hold about 4 MiB
+            set_label(server, "c", str(index))
+        server.create(CONFIG_MAPS, config_map("last"))
+        server.note("the last event", watch.read_until("last")[-1])
+
+
+@scenario(firmwares=WITH_KUBE32_GROUP, modes=STRICT_ONLY)
+def device_dependents(server: Server) -> None:
+    server.create(NODES, node())
+    spec = {"driver": "chip-temp", "nodeName": "a", "activation": "Always"}
+    server.create(DEVICES, manifest("Device", "probe", apiVersion="kube32.io/v1", spec=spec))
+    server.wait_for(lambda: server.list_items(PODS))
+    server.note("pods", [[get_name(each), get_node(each)] for each in server.list_items(PODS)])
+    server.note("its Service", server.get(f"{SERVICES}/probe").code)
+    server.delete(f"{DEVICES}/probe")
+    server.wait(5)
+    server.note("pods are terminating after its deletion", [is_terminating(each) for each in server.list_items(PODS)])
+    server.note("its Service after its deletion", server.get(f"{SERVICES}/probe").code)
+
+
+@scenario(firmwares=WITH_KUBE32_GROUP, modes=STRICT_ONLY)
+def second_rollout(server: Server) -> None:
+    add_updated_node(server)
+    for name in ("v9", "w", "v10"):
+        server.create(ROLLOUTS, rollout(name))
+        server.wait(5)
+        phases = {get_name(each): pick(each, "status.phase") for each in server.list_items(ROLLOUTS)}
+        server.note(f"after creating {name}", dict(sorted(phases.items())))

@@ -22,6 +22,7 @@ from tests.conformance.kube32.objects import (
     workload,
 )
 from tests.conformance.kube32.scenario import STRICT_ONLY, scenario
+from tests.conformance.kube32.scenarios.strict_mode import ROLLOUTS, WITH_KUBE32_GROUP, add_updated_node, rollout
 from tests.conformance.kube32.server import WITHOUT_RETRIES, Server
 
 
@@ -109,3 +110,29 @@ def capitalized_watch(server: Server) -> None:
     response = server.get(f"{CONFIG_MAPS}?watch=True&timeoutSeconds=1")
     server.expect_warning(response, "only watch=true")
     server.note("the answer is a list", response["kind"] == "ConfigMapList")
+
+
+@scenario(WITHOUT_RETRIES, modes=STRICT_ONLY)
+def capitalized_follow(server: Server) -> None:
+    server.create(NODES, node())
+    server.create(PODS, pod())
+    server.report("p", "succeeded")  # Otherwise, the simulator's stream would not end.
+    response = server.get(f"{PODS}/p/log?follow=True")
+    server.expect_warning(response, "only follow=true")
+    server.note("the answer is a stream", response.headers["Transfer-Encoding"] == "chunked")
+
+
+@scenario(WITHOUT_RETRIES, modes=STRICT_ONLY)
+def immutable_secret(server: Server) -> None:
+    server.expect_warning(server.post(SECRETS, manifest("Secret", "s", immutable=True)), "immutable")
+    server.note("change it", server.patch(f"{SECRETS}/s", {"data": {"key": "AA=="}}).code)
+
+
+@scenario(firmwares=WITH_KUBE32_GROUP, modes=("default",))
+def second_rollout(server: Server) -> None:
+    add_updated_node(server)
+    server.create(ROLLOUTS, rollout("v9"))
+    server.wait(5)
+    server.expect_warning(server.post(ROLLOUTS, rollout("v10")), "would mark this one Failed")
+    server.wait(5)
+    server.note("phases", [server.get(f"{ROLLOUTS}/{name}")["status.phase"] for name in ("v9", "v10")])
