@@ -46,6 +46,8 @@ _UNSET_HINT = (
 )
 # Any project's traceback may show our own variable and its value, as part of `os.environ`.
 _CLIENT_TEXT = re.compile("(?i)(?<!/)kube.?config(?!': )")
+# A failed assertion about any variable shows all the others too, and their values are no evidence of a client.
+_PRINTED_ENVIRONMENT = re.compile(r"\benviron\(\{.*")
 
 _running: list[Isolation] = []  # A test may run pytest again in its own process, as pytester does.
 
@@ -345,8 +347,7 @@ class Isolation:
         """Return whether a failed assertion shows the variable KUBECONFIG, or the value that isolation has given it."""
         if call.excinfo is None or not call.excinfo.errisinstance(AssertionError):
             return False
-        # An assertion about any other variable shows ours too, as part of `os.environ`.
-        message = re.sub(r"\benviron\(\{.*", "", str(call.excinfo.value))
+        message = _PRINTED_ENVIRONMENT.sub("", str(call.excinfo.value))
         return "KUBECONFIG" in message or str(self._defaults.target.kubeconfig) in message
 
     def _may_lack_cluster(self, item: pytest.Item, report: pytest.TestReport) -> bool:
@@ -354,7 +355,7 @@ class Isolation:
         if self._count_lost_clients() > self._refusals_before_test:
             return True
         # A client that misses its context fails before it connects.
-        text = report.longreprtext + report.capstdout + report.capstderr
+        text = _PRINTED_ENVIRONMENT.sub("", report.longreprtext) + report.capstdout + report.capstderr
         has_cluster = has_cluster_fixture(item) or self._defaults.process_target is not None
         # Any connection or program could be a client, but not in a project that shows no sign of using Kubernetes.
         may_have_client = self.guard.has_seen_io and self.guard.has_seen_cluster

@@ -93,7 +93,8 @@ def test_our_variable():
 """
 
 
-def test_only_an_assertion_about_our_variable_gets_a_hint(suite: Suite) -> None:
+def test_only_an_assertion_about_our_variable_gets_a_hint(suite: Suite, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("BACKED_UP_FILES", "/home/user/.kube/config")
     suite.write(test_it=ASSERTIONS)
     result = suite.run("-vv", "-rN", "--disable-plugin-autoload", "-pkube32_sim.testing.plugin")
     result.assert_outcomes(failed=2)
