@@ -6,7 +6,7 @@ Other orders are tried with the scheduler alone, which is much quicker than a tr
 
 import functools
 from collections import Counter
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import batched, islice, product
 from typing import NamedTuple
@@ -68,7 +68,7 @@ def _list_differing_workloads(results: Sequence[Counter[Workload]]) -> list[Work
 def fits_only_in_turn(cluster: ClusterCopy, workloads: Sequence[Workload]) -> bool:
     """Return whether some of the experiment's pods lack room, but none does in the order of these workloads."""
     results = _try_orders(cluster, workloads)
-    return bool(results and results[0] and not results[1])
+    return bool(results and results[0] and not results[-1])
 
 
 def is_room_tight(cluster: ClusterCopy) -> bool:
@@ -111,12 +111,23 @@ def _try_orders(
             others = [sorted(pods, key=lambda pod: positions.get(pod.workload, len(positions)))]
         else:
             others = list(_iter_other_orders(pods, contested, without_room))
-        # The scheduler starts with the highest priority among the pods that are pending together, as in the copy.
-        orders = (sorted(pods, key=lambda pod: -pod.spec.priority), *others)
+        orders = (*_list_usual_orders(pods, log.decisions), *others)
         for reports, order in product((False, True) if may_report else (False,), orders):
             with cache.transaction():
                 results.append(_count_pods_without_room(cluster, order, get_ledger, reports=reports))
     return results
+
+
+def _list_usual_orders(pods: Sequence[_Pod], placed: Iterable[str]) -> list[list[_Pod]]:
+    """Return the copy's order, given the UIDs of the pods as it `placed` them, and the order of the scheduler's queue.
+
+    The queue starts with the highest priority. The two differ if a pod was placed before a more urgent one existed.
+    """
+    queued = sorted(pods, key=lambda pod: -pod.spec.priority)
+    if queued[0].spec.priority == queued[-1].spec.priority:
+        return [queued]
+    positions = {uid: index for index, uid in enumerate(placed)}
+    return [sorted(queued, key=lambda pod: positions.get(pod.obj["metadata"]["uid"], len(positions))), queued]
 
 
 def _fit_in_any_order(cluster: ClusterCopy, pods: Sequence[_Pod]) -> bool:
