@@ -779,3 +779,28 @@ def test_purchase_to_survive_a_node_considers_zones_that_no_pod_selects():
     answer = ask_about(scenario, "--nodes-needed", "--survive", "node")
     assert answer.is_yes
     assert answer.status["nodesNeeded"]["total"] == 5
+
+
+@pytest.mark.parametrize(("memory", "verdict"), [("3Gi", "race"), ("7Gi", "no")])
+def test_preview_names_the_race_between_a_bare_pod_and_the_pod_of_an_earlier_urgent_job(memory, verdict):
+    """If the Job's pod comes first, it takes n0, and the bare pod gets n1, which leaves the DaemonSet its room."""
+    existing = [build_workload("DaemonSet", "agent", "9Gi")]
+    manifests = [
+        build_workload("Job", "job", "1Gi", priorityClassName="urgent"),
+        build_workload("Pod", "bare", memory),
+        build_workload("DaemonSet", "daemon", "4Gi", nodeSelector={HOSTNAME: "n0"}),
+    ]
+    assert check_apply(Scenario(KUBERNETES, [MACHINE, build_node("n1", "linux")], existing, manifests)) == verdict
+
+
+@pytest.mark.parametrize(("kind", "is_advised"), [("Deployment", True), ("Pod", False)])
+def test_explain_advises_a_node_on_which_a_daemon_preempts_a_pod_that_is_then_pending_as_before(kind, is_advised):
+    existing = [
+        build_workload("DaemonSet", "agent", "2Gi", priorityClassName="urgent"),
+        build_workload("Deployment", "web", "8Gi", 2, priorityClassName="urgent"),
+        build_workload(kind, "other", "6Gi"),
+    ]
+    with Scenario(KUBERNETES, [MACHINE], existing, []).start() as cluster:
+        pending = cluster.list("pods", labels="app=web", fields="status.phase=Pending")
+        answer = ask(cluster, [], "--explain", pending[0]["metadata"]["name"])
+    assert ("board" in list_remedies(answer)) == is_advised

@@ -240,10 +240,14 @@ class SuggestionTrials:
             return True
         if _count_endless_preemptors(cluster) > self._endless_preemptors:
             return True
-        lost = {victim.pod for victim in PlacementReporter(cluster, {}).list_victims() if not victim.node}
-        for pod in (log.deleted[uid] for uid in log.preemptors if uid in log.deleted):
-            if get_namespaced_name(pod) not in lost or find_workload(cluster.store, pod) == self._workload:
+        lost = {victim.pod: victim for victim in PlacementReporter(cluster, {}).list_victims() if not victim.node}
+        for uid, pod in ((uid, log.deleted[uid]) for uid in log.preemptors if uid in log.deleted):
+            victim = lost.get(get_namespaced_name(pod))
+            if victim is None or find_workload(cluster.store, pod) == self._workload:
                 continue
+            was_pending = uid in log.decisions and uid not in log.created
+            if was_pending and victim.phase == "Pending":
+                continue  # Its workload is no worse off than without the changes.
             # A changed pod may take the place of the victims that the suggestion names, but a node needs its daemons.
             if is_tied_to_node(pod) or not any(change.edit for change in changes):
                 return True
