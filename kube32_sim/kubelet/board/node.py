@@ -91,10 +91,10 @@ class BoardNodeBuilder(NodeBuilder):
                 "operatingSystem": BOARD_OS,
                 "architecture": self.node_type.arch,
             }
-        if modules := self._rules.listed_modules:
+        if self._rules.lists_modules:
             status["images"] = [
-                {"names": [f"embedded/{module}@sha256:{digest}"], "sizeBytes": size}
-                for module, (size, digest) in modules.items()
+                {"names": [f"embedded/{module_name}@sha256:{module.digest}"], "sizeBytes": module.size}
+                for module_name, module in self.node_type.firmware.modules.items()
             ]
         if "FirmwareUpdate" not in index_conditions_by_type(node):
             status["conditions"].append(

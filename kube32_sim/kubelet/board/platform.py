@@ -128,7 +128,7 @@ class BoardPlatform(Platform):
 
     def generate_status(self, pod: JsonObject, state: PodState, host_ip: str, pod_ip: str) -> JsonObject:
         board = self._rules.firmware.board
-        status = generate_board_status(pod, state, host_ip, pod_ip, board)
+        status = generate_board_status(pod, state, host_ip, pod_ip, self._rules.firmware)
         return sparse_status.make_sparse(pod, state, status, board) if self._rules.writes_sparse_status else status
 
     def build_pod_annotations(self, pod: JsonObject, state: PodState, status: JsonObject) -> dict[str, str | None]:

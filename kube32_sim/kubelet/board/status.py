@@ -13,27 +13,30 @@ from kube32_sim.kubelet.pods.status import (
 from kube32_sim.kubelet.runtime.container_ids import compute_digest
 from kube32_sim.kubelet.state.pod import EXIT_SIGKILL, PodState
 from kube32_sim.kubelet.state.rejection import CAPABILITY_FAILURE, IMAGE_ERROR, Rejection
-from kube32_sim.options.board import BoardRules
+from kube32_sim.options import Firmware
+from kube32_sim.options.embedded_modules import EmbeddedModules
 
 
-def generate_board_status(pod: JsonObject, state: PodState, host_ip: str, pod_ip: str, rules: BoardRules) -> JsonObject:
+def generate_board_status(
+    pod: JsonObject, state: PodState, host_ip: str, pod_ip: str, firmware: Firmware
+) -> JsonObject:
     """Return the full status of a pod that `trim_pod_for_board` returned, with the kubelet's fields updated."""
     status = build_base_status(pod, state)
     if (rejection := state.blocked or state.failure) is not None:
         status |= _build_board_rejection(pod, state, rejection)
     else:
         status |= build_addresses(host_ip, pod_ip) | build_container_lists(pod, state)
-        if rules.reports_image_ids and status["containerStatuses"][0]["imageID"]:
-            status["containerStatuses"][0]["imageID"] = f"sha256:{_find_module_digest(pod, rules)}"
+        if firmware.board.reports_image_ids and status["containerStatuses"][0]["imageID"]:
+            status["containerStatuses"][0]["imageID"] = f"sha256:{_find_module_digest(pod, firmware.modules)}"
     status["conditions"] = build_conditions(pod, state)
     return status
 
 
-def _find_module_digest(pod: JsonObject, rules: BoardRules) -> str:
+def _find_module_digest(pod: JsonObject, modules: EmbeddedModules) -> str:
     """Return the SHA-256 of a pod's module. It is made up unless the module is embedded or inline."""
-    source = find_module_source(pod, rules.listed_modules)
-    if source.kind == "embedded":
-        return rules.listed_modules[source.name][1]
+    source = find_module_source(pod, modules)
+    if source.kind == "embedded" and (digest := modules[source.name].digest):
+        return digest
     return source.name if source.kind == "inline" else compute_digest(get_image(pod))
 
 

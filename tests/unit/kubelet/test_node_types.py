@@ -10,7 +10,6 @@ from kube32_sim.kubelet.node import addresses
 from kube32_sim.kubelet.node.objects import build_lease, format_amounts
 from kube32_sim.kubelet.node_types import KIB, Chip, load_board_types
 from kube32_sim.kubelet.platforms import select_platform
-from kube32_sim.options.embedded_modules import RELEASE_0_2_MODULES
 from kube32_sim.options.firmware import get_firmware
 
 NAMES = sorted(load_board_types())
@@ -139,5 +138,5 @@ def test_node_that_is_only_named_after_a_new_board_type_keeps_its_address() -> N
     assert addresses.derive_node_ip("esp-mosaico-0", boards["esp-mosaico"]) == "172.16.209.171"
 
 
-def test_boards_of_release_0_2_list_exactly_its_embedded_modules() -> None:
-    assert get_firmware("0.2").board.listed_modules.keys() == RELEASE_0_2_MODULES.keys()
+def test_every_module_that_a_board_lists_has_a_size_and_a_digest() -> None:
+    assert [name for name, module in get_firmware("0.2").modules.items() if not (module.size and module.digest)] == []
