@@ -85,6 +85,7 @@ RELEASE_0_2 = replace(
             counts_terminating_pods=True,
             freezes_paused_deployments=True,
             deletes_finished_replicas=True,
+            removes_newest_pods_first=True,
             adds_deployment_as_owner=True,
             replaces_unready_outdated_pods=True,
             pins_daemons_by_hostname=True,

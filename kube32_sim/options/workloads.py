@@ -12,6 +12,8 @@ class WorkloadRules:
             its Deployment's `replicas` plus `maxSurge`.
         freezes_paused_deployments: A paused Deployment neither scales nor replaces pods.
         deletes_finished_replicas: A ReplicaSet deletes a finished pod when it replaces it, after a backoff.
+        removes_newest_pods_first: Among equally healthy pods, a Deployment deletes the newest, wherever they run. A
+            standalone ReplicaSet takes each from the node that still has the most.
         adds_deployment_as_owner: A Deployment's pod names the Deployment as a second owner, after its ReplicaSet.
         replaces_unready_outdated_pods: A StatefulSet does not wait for an outdated pod to become ready, so an undo
             repairs a stuck rollout.
@@ -27,6 +29,7 @@ class WorkloadRules:
     counts_terminating_pods: bool = False
     freezes_paused_deployments: bool = False
     deletes_finished_replicas: bool = False
+    removes_newest_pods_first: bool = False
     adds_deployment_as_owner: bool = False
     replaces_unready_outdated_pods: bool = False
     pins_daemons_by_hostname: bool = False

@@ -132,11 +132,17 @@ class ReplicaSetController(PodSetController):
             # Subtract last, or a large ReplicaSet would replace rejected pods without ever backing off.
             actions += self._plan_pod_creations(owner, active, count - delayed, budget.rejection)
         elif missing < 0:
-            ranked = rank_for_deletion(
-                _filter_active(self.list_pods(owner, lister)), self._list_related_pods(owner, lister), now
-            )
+            ranked = self._rank_surplus(owner, lister, now)
             actions += self._plan_pod_deletions(owner, "ScaledDown", active, ranked[: min(-missing, BURST)])
         return actions, retry_at
+
+    def _rank_surplus(self, owner: JsonObject, lister: Lister, now: float) -> list[WorkloadPod]:
+        active = _filter_active(self.list_pods(owner, lister))
+        if not self._rules.removes_newest_pods_first:
+            return rank_for_deletion(active, self._list_related_pods(owner, lister), now)
+        min_ready_seconds = owner["spec"].get("minReadySeconds", 0)
+        is_standalone = _get_deployment_reference(owner) is None
+        return _rank_newest_first(active, min_ready_seconds, now, evens_out_nodes=is_standalone)
 
     def _select_finished(self, pods: Groups[PodState]) -> list[WorkloadPod]:
         return self.select_pods(pods, lambda pod: pod.is_finished and not pod.is_terminating)
@@ -276,6 +282,30 @@ def rank_for_deletion(pods: Iterable[WorkloadPod], related: Iterable[WorkloadPod
         )
 
     return sorted(pods, key=rank)
+
+
+def _rank_newest_first(
+    pods: Iterable[WorkloadPod], min_ready_seconds: int, now: float, *, evens_out_nodes: bool
+) -> list[WorkloadPod]:
+    """Return the pods in the order in which kube32 deletes them.
+
+    Follows `src/controller/deployment_controller.cpp` and `replica_set.cpp` of kube32 0.2.0.
+    """
+
+    def rate(pod: WorkloadPod) -> tuple[int, ...]:
+        return bool(pod.node), pod.is_available(min_ready_seconds, now), pod.is_ready, pod.deletion_cost
+
+    newest_first = sorted(pods, key=lambda pod: (pod.created, pod.name), reverse=True)
+    ranked = sorted(newest_first, key=rate)
+    if not evens_out_nodes:
+        return ranked
+    # Each node loses its pods in the order above, so it is known how many it has left when a pod's turn comes.
+    left = Counter(pod.node for pod in ranked)
+    crowding = {}
+    for pod in ranked:
+        crowding[pod.name] = left[pod.node]
+        left[pod.node] -= 1
+    return sorted(ranked, key=lambda pod: (rate(pod), -crowding[pod.name]))
 
 
 def _get_deployment_reference(replica_set: JsonObject) -> JsonObject | None:

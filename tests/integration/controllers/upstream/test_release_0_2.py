@@ -64,6 +64,28 @@ async def test_terminating_pod_keeps_its_place_without_surge(options, counts, re
         assert await count_pods(sim) == (2, 0)
 
 
+@pytest.mark.parametrize(
+    ("options", "resource", "kept"),
+    [
+        (RELEASE, DEPLOYMENTS, [FIRST, FIRST]),
+        (RELEASE, REPLICA_SETS, [FIRST, SECOND]),
+        (KUBERNETES, DEPLOYMENTS, [SECOND, SECOND]),
+    ],
+)
+async def test_nodes_of_the_pods_that_a_scale_down_keeps(options, resource, kept):
+    async with start(options) as sim:
+        # Three old pods run on the first node, and two new ones on the second.
+        await patch_node(sim, SECOND, spec={"unschedulable": True})
+        await sim.create(resource, web(replicas=3))
+        await sim.advance(60)
+        await patch_node(sim, FIRST, spec={"unschedulable": True})
+        await patch_node(sim, SECOND, spec={"unschedulable": False})
+        for replicas in (5, 2):
+            await sim.client.patch(resource, "default", "web", {"spec": {"replicas": replicas}})
+            await sim.advance(60)
+        assert sorted((await sim.read(PODS, "spec", "nodeName")).values()) == kept
+
+
 async def test_surge_leaves_a_place_for_the_replacement_of_a_terminating_pod():
     async with start(RELEASE) as sim:
         await sim.create(DEPLOYMENTS, web(replicas=2))
