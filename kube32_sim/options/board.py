@@ -14,6 +14,7 @@ class BoardRules:
             that of an idle one, so that no autoscaler scales it up.
         reports_image_ids: A container that has started has the digest of its module as its `imageID`.
         reports_ready_time: A pod's Ready condition has a `lastTransitionTime`. Only `--strict` imitates its absence.
+        reports_termination: A deleted pod that a finalizer holds becomes Failed, with the reason Terminated.
         reports_system: A Node names its operating system, its architecture and its release.
         reports_storage: A Node's annotations describe the card or flash partition that holds its volumes.
         lists_modules: A Node's `status.images` has the size and the digest of each embedded module.
@@ -24,6 +25,7 @@ class BoardRules:
     manages_cpu: bool = False
     reports_image_ids: bool = False
     reports_ready_time: bool = False
+    reports_termination: bool = False
     reports_system: bool = False
     reports_storage: bool = False
     lists_modules: bool = False
@@ -45,6 +47,7 @@ BOARDS_0_2 = BoardRules(
     manages_cpu=True,
     reports_image_ids=True,
     reports_ready_time=True,
+    reports_termination=True,
     reports_system=True,
     reports_storage=True,
     lists_modules=True,

@@ -96,6 +96,7 @@ RELEASE_0_2 = replace(
         ),
         keeps_tied_pods=True,
         marks_lost_pods_not_ready=True,
+        fails_held_lost_pods=True,
         evicts_for_any_taint=True,
     ),
 )

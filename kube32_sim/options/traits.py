@@ -21,6 +21,7 @@ class Traits:
         keeps_tied_pods: The pod of a StatefulSet or DaemonSet stays on a lost or deleted node, until its kubelet has
             stopped it or a user forces its deletion.
         marks_lost_pods_not_ready: The pods of a lost node stop being ready, long before they are evicted.
+        fails_held_lost_pods: A deleted pod that a finalizer holds on a lost node becomes Failed, and is replaced.
         limits_zone_evictions: Evictions slow down or stop in a zone in which many nodes have failed.
         evicts_for_any_taint: Every NoExecute taint evicts pods, and not only that of a lost node.
         computes_endpoints: Endpoints and EndpointSlices are computed when they are read, and no controller writes them.
@@ -35,6 +36,7 @@ class Traits:
     unbinds_lost_pods: bool
     keeps_tied_pods: bool
     marks_lost_pods_not_ready: bool
+    fails_held_lost_pods: bool
     limits_zone_evictions: bool
     evicts_for_any_taint: bool
     computes_endpoints: bool
@@ -49,6 +51,7 @@ KUBERNETES_TRAITS = Traits(
     unbinds_lost_pods=False,
     keeps_tied_pods=False,
     marks_lost_pods_not_ready=True,
+    fails_held_lost_pods=False,
     limits_zone_evictions=True,
     evicts_for_any_taint=True,
     computes_endpoints=False,
@@ -63,6 +66,7 @@ KUBE32_TRAITS = Traits(
     unbinds_lost_pods=True,
     keeps_tied_pods=False,
     marks_lost_pods_not_ready=False,
+    fails_held_lost_pods=False,
     limits_zone_evictions=False,
     evicts_for_any_taint=False,
     computes_endpoints=True,

@@ -15,7 +15,7 @@ from kube32_sim.apimachinery.util.causes import Cause, ObjectRef
 from kube32_sim.apis.core.pod.state import is_finished, is_terminating
 from kube32_sim.apis.core.taints import NO_EXECUTE, UNREACHABLE, compute_tolerated_seconds
 from kube32_sim.client import PODS
-from kube32_sim.client.runtime.controller import Action, Delete, Emit, Update, build_object_reference
+from kube32_sim.client.runtime.controller import Action, Delete, Emit, Patch, Update, build_object_reference
 
 
 def compute_eviction_time(pod: JsonObject, time_added: float, *, keeps_tied_pods: bool = False) -> float:
@@ -35,6 +35,15 @@ def build_evicted_pod(pod: JsonObject, reason: str, message: str, now: str) -> J
         "conditions": [build_disruption_condition(reason, message, now)],
     }
     return evicted
+
+
+def plan_failure_of_held_pod(pod: JsonObject) -> tuple[Action, ...]:
+    """Return the patch that ends a terminating pod of an unreachable node, if a finalizer will outlast its deletion."""
+    metadata = pod["metadata"]
+    if not is_terminating(pod) or is_finished(pod) or not metadata.get("finalizers"):
+        return ()
+    patch = {"metadata": {"uid": metadata["uid"]}, "status": {"phase": "Failed", "reason": "NodeLost"}}
+    return (Patch(PODS, metadata["namespace"], metadata["name"], patch, subresource="status"),)
 
 
 def build_eviction_actions(pod: JsonObject, node: str, reason: str, now: float) -> tuple[Action, ...]:

@@ -20,7 +20,7 @@ from kube32_controllers.common.node_monitor import (
     is_marked_unknown,
 )
 from kube32_controllers.common.util.pod_conditions import build_pod_condition_update
-from kube32_controllers.kube32.eviction import build_eviction_actions, compute_eviction_time
+from kube32_controllers.kube32.eviction import build_eviction_actions, compute_eviction_time, plan_failure_of_held_pod
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, parse_optional_time, parse_time
 from kube32_sim.apimachinery.meta import find_condition
 from kube32_sim.apimachinery.types import JsonObject
@@ -113,6 +113,8 @@ def _plan_pod_actions(
     due = [(compute_eviction_time(pod, added, keeps_tied_pods=traits.keeps_tied_pods), pod) for pod in observed.pods]
     for when, pod in sorted(due, key=lambda entry: entry[0]):
         if when <= now:
+            if traits.fails_held_lost_pods:
+                actions += plan_failure_of_held_pod(pod)
             actions += build_eviction_actions(pod, name, "EvictionByNodeLifecycleController", now)
         else:
             next_eviction = min(next_eviction, when)

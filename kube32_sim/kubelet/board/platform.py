@@ -30,7 +30,6 @@ from kube32_sim.options import KubeletRules
 class BoardPlatform(Platform):
     """A node that follows kube32's kubelet. An imported board may have no chip, and then has no firmware or modules."""
 
-    reports_unstarted_pods = False
     stops_finished_pods = False
     handles_deletions_first = True
     deletion_latency = 0.0
@@ -41,6 +40,7 @@ class BoardPlatform(Platform):
 
     def __init__(self, node_type: NodeType, rules: KubeletRules) -> None:
         self._node_type = node_type.with_firmware(rules.firmware)
+        self.reports_unstarted_pods = rules.firmware.board.reports_termination
         self.node_builder = BoardNodeBuilder(self._node_type, is_sparse=rules.writes_sparse_status)
         self.runtime_features = RuntimeFeatures(
             WASM_ID_PREFIX,

@@ -1,6 +1,7 @@
 """Generate the status of a pod on a board, as kube32's kubelet does."""
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apis.kube32.modules import find_module_source, get_image
 from kube32_sim.kubelet.pods.status import (
     build_addresses,
@@ -28,6 +29,8 @@ def generate_board_status(
         status |= build_addresses(host_ip, pod_ip) | build_container_lists(pod, state)
         if firmware.board.reports_image_ids and status["containerStatuses"][0]["imageID"]:
             status["containerStatuses"][0]["imageID"] = f"sha256:{_find_module_digest(pod, firmware.modules)}"
+    if firmware.board.reports_termination and is_terminating(pod) and state.is_terminal:
+        status |= {"phase": "Failed", "reason": "Terminated"}
     status["conditions"] = build_conditions(pod, state)
     return status
 

@@ -266,6 +266,38 @@ async def test_pod_of_a_stateful_set_stays_on_a_lost_and_then_deleted_node(profi
         assert await sim.read(PODS, "spec", "nodeName") == {"web-0": SECOND}
 
 
+async def delete_held_pod(sim):
+    name = min(await pods(sim))
+    await sim.client.patch(PODS, "default", name, {"metadata": {"finalizers": ["example.com/hold"]}})
+    await sim.client.delete(PODS, "default", name)
+    await sim.advance(400)
+    return (await pods(sim))[name]["status"]
+
+
+@pytest.mark.parametrize(("firmware", "reason"), [("0.2", "Terminated"), ("0.1", None)])
+async def test_pod_that_a_finalizer_holds_fails_once_it_has_stopped(firmware, reason):
+    async with start({"firmware": firmware}) as sim:
+        await sim.create(DEPLOYMENTS, web(replicas=1))
+        status = await delete_held_pod(sim)
+        assert status["phase"] == "Failed"
+        assert status.get("reason") == reason
+
+
+async def test_pod_that_a_finalizer_holds_fails_although_its_board_never_started_it():
+    async with start({**RELEASE, "pod_start_latency": 60}) as sim:
+        await sim.create(REPLICA_SETS, web(replicas=1))
+        assert (await delete_held_pod(sim))["reason"] == "Terminated"
+        assert await count_pods(sim) == (1, 1)
+
+
+async def test_pod_that_a_finalizer_holds_on_a_lost_node_fails_and_is_replaced():
+    async with start(RELEASE) as sim:
+        await sim.create(REPLICA_SETS, web(replicas=1, template=template(**ON_SECOND)))
+        await cut_off_second_node(sim)
+        assert (await delete_held_pod(sim))["reason"] == "NodeLost"
+        assert await count_pods(sim) == (1, 1)
+
+
 async def test_daemon_pod_on_a_deleted_node_stays_terminating():
     async with start(RELEASE) as sim:
         await sim.create(DAEMONSETS, web())
