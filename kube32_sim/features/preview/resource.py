@@ -103,6 +103,8 @@ class PreviewResource:
             raise errors.internal_error(f"the preview has no answer: {error}") from None
         echoed = {key: metadata[key] for key in ("name", "labels", "annotations") if metadata.get(key)}
         document = build_document(prediction, preview_request.profile)
+        for field in document["status"].keys() & {"problems", "warnings"}:
+            document["status"][field] = [_omit_text_field(line) for line in document["status"][field]]
         return {**document, "metadata": echoed, "spec": {**spec, "profile": preview_request.profile}}
 
     def _may_list(self, write: WriteRequest, resource_type: ResourceType, namespace: str) -> bool:
@@ -176,6 +178,11 @@ def _parse_request(name: str, spec: JsonObject, default_profile: str) -> _Previe
         raise errors.invalid(GROUP, KIND, name, causes[:MAX_CAUSES]) from None
 
 
+def _omit_text_field(message: str) -> str:
+    """Leave only the document's number in a location, because whoever pasted the text does not know the field."""
+    return message.replace(f"{_TEXT_FIELD}, ", "")
+
+
 def _limit_line_numbers(error: ManifestError, text: str) -> ManifestError:
     """Blame the last line of a text for a bracket or quote that is left open. The parser blames the line after it."""
     last = len(text.rstrip().splitlines())
@@ -200,7 +207,7 @@ def _to_field_errors(error: PreviewError | ManifestError, request: _PreviewReque
     default_field = "spec" if request.profile == DEFAULT_PROFILE else "spec.profile"
     for line in str(error).split("\n"):
         if line.startswith(f"{_TEXT_FIELD}, "):
-            yield FieldError("FieldValueInvalid", _TEXT_FIELD, line.replace(f"{_TEXT_FIELD}, ", ""))
+            yield FieldError("FieldValueInvalid", _TEXT_FIELD, _omit_text_field(line))
             continue
         location = _LOCATION_PATTERN.match(line)
         if location is None:

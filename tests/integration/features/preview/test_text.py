@@ -71,3 +71,8 @@ def test_pod_that_gets_a_node_but_does_not_start_is_a_problem(api: Http) -> None
 def test_kubernetes_profile_leaves_the_daemon_pods_of_boards_alone(api: Http) -> None:
     status = api.post(PREVIEWS, {"spec": {"profile": "kubernetes", "text": POD}})["status"]
     assert status.get("warnings", []) == []
+
+
+def test_warning_names_the_document_and_not_the_field_of_the_request(api: Http) -> None:
+    status = api.post(PREVIEWS, {"spec": {"text": POD.replace("image: i", "image: i, image: j")}})["status"]
+    assert [warning.partition(":")[0] for warning in status["warnings"]] == ["document 1"]
