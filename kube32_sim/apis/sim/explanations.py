@@ -108,8 +108,8 @@ def build_definitions() -> dict[str, JsonObject]:
     )
     other = describe_sim_ref(
         "ExplainedObject",
-        "A Pod, Deployment, ReplicaSet, StatefulSet, DaemonSet, Job, CronJob, Service, Node, Device or "
-        "FirmwareRollout.",
+        "A Pod, Deployment, ReplicaSet, ReplicationController, StatefulSet, DaemonSet, Job, CronJob, Service, Node, "
+        "Device or FirmwareRollout.",
     )
     state = {
         **_IDENTITY,
@@ -126,6 +126,7 @@ def build_definitions() -> dict[str, JsonObject]:
         "pod": describe_string("Name of the pod."),
         "container": describe_string("Name of the container."),
         "lines": describe_string_array("The last lines of the run that failed, with control characters escaped."),
+        "text": describe_string("The end of those lines as the container wrote them, with control characters."),
     }
     return {
         "Explanation": build_kind_schema(

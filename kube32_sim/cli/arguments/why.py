@@ -28,8 +28,8 @@ def add_parser(commands: Commands) -> None:
         "target",
         nargs="+",
         metavar="[KIND/]NAME",
-        help="The object. KIND is pod (the default), deployment, replicaset, statefulset, daemonset, job, cronjob, "
-        "service, node, device or firmwarerollout.",
+        help="The object. KIND is pod (the default), deployment, replicaset, replicationcontroller, statefulset, "
+        "daemonset, job, cronjob, service, node, device or firmwarerollout.",
     )
     parser.add_argument(
         "-n",

@@ -21,6 +21,7 @@ SHORT_NAMES = {
     "Pod": "po",
     "Deployment": "deploy",
     "ReplicaSet": "rs",
+    "ReplicationController": "rc",
     "StatefulSet": "sts",
     "DaemonSet": "ds",
     "Job": "job",

@@ -30,6 +30,7 @@ from kube32_sim.scheduler.cache import HOSTNAME_LABEL, get_scheduled_condition
 from kube32_sim.storage.objects import StoredObject
 
 LOG_LINES = 5
+MAX_RAW_LOG_LENGTH = 16_384
 MAX_LINE_LENGTH = 1000
 _LIST_NODES = AuthorizationAttributes("list", "", "v1", "nodes")
 _SECTIONS = (
@@ -51,6 +52,7 @@ class Problem(NamedTuple):
         reason: The reason that Kubernetes gives, such as CrashLoopBackOff. It is empty if nothing is failing now.
         exit: The exit code and reason of the container's last failed run.
         log: The last lines that this run logged.
+        raw_log: The same lines with their control characters, for a reader that interprets those.
         similar_pods: The other pods that have the same problem.
         cause: What similar pods have in common, if the message also names something that differs, such as a node.
     """
@@ -61,6 +63,7 @@ class Problem(NamedTuple):
     container: str = ""
     exit: tuple[int, str] | None = None
     log: Sequence[str] = ()
+    raw_log: str = ""
     similar_pods: Sequence[str] = ()
     cause: str = ""
 
@@ -253,6 +256,7 @@ class PodDiagnoser:
                 reason=reason or ("" if status.get("ready") else exit_reason),
                 exit=(ended.get("exitCode", 0), exit_reason),
                 log=[_to_line(line) for line in log],
+                raw_log="\n".join(log)[-MAX_RAW_LOG_LENGTH:],
             )
         return problem._replace(message=f"{noun} {spec['name']} {'; it '.join(clauses)}") if clauses else None
 

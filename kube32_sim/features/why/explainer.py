@@ -249,7 +249,7 @@ class Explainer:
         if omitted := len(problems) - len(shown):
             status["problems"].append(f"and {pluralize(omitted, 'more problem')} with pods")
         status["logs"] = [
-            {"pod": problem.pod, "container": problem.container, "lines": problem.log}
+            {"pod": problem.pod, "container": problem.container, "lines": problem.log, "text": problem.raw_log}
             for problem in shown
             if problem.log
         ]

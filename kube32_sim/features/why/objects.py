@@ -23,7 +23,9 @@ from kube32_sim.options.embedded_modules import MODULE_NAMES
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import StoredObject
 
-WORKLOAD_KINDS = ("Deployment", "ReplicaSet", "StatefulSet", "DaemonSet", "Job", "CronJob")
+REPLICA_KINDS = ("ReplicaSet", "ReplicationController")
+"""These only count their pods, and never update them."""
+WORKLOAD_KINDS = ("Deployment", *REPLICA_KINDS, "StatefulSet", "DaemonSet", "Job", "CronJob")
 KINDS = (*WORKLOAD_KINDS, "Service", "Node", "Device", firmware.KIND)
 CLUSTER_SCOPED_KINDS = ("Node", firmware.KIND)
 MAX_PROBLEMS = 10  # of each sort
@@ -97,7 +99,7 @@ def summarize(store: Store, kind: str, obj: JsonObject) -> str:
         ]
     else:
         parts = [f"{status.get('readyReplicas', 0)} of {pluralize(spec.get('replicas', 1), 'replica')} ready"]
-        if kind != "ReplicaSet":
+        if kind not in REPLICA_KINDS:
             parts.append(f"{status.get('updatedReplicas', 0)} up to date")
         if spec.get("paused"):
             parts.append("spec.paused is set")

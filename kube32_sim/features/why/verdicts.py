@@ -29,6 +29,7 @@ from kube32_sim.features.why.unknown_nodes import is_out_of_reach
 from kube32_sim.storage.objects import HeartbeatRevision, StoredObject
 
 KINDS = (*objects.WORKLOAD_KINDS, "Service")
+_SEPARATOR = " · "  # between the reasons in a verdict's text
 
 type Tone = Literal["bad", "waiting", "good", "done"]
 
@@ -68,8 +69,10 @@ class Judge:
             verdict = self._judge_service(obj) if kind == "Service" else self._judge_workload(kind, stored)
             verdict = replace(verdict, headline=objects.summarize(self._store, kind, obj))
         if is_terminating(obj):
-            return replace(verdict, tone="waiting", text=join_details("Being deleted", describe_finalizer_wait(obj)))
-        return verdict
+            verdict = replace(verdict, tone="waiting", text=join_details("Being deleted", describe_finalizer_wait(obj)))
+        in_headline = verdict.headline.casefold().split(", ")
+        reasons = [reason for reason in verdict.text.split(_SEPARATOR) if reason.casefold() not in in_headline]
+        return replace(verdict, text=_SEPARATOR.join(reasons))
 
     @cached_property
     def _unreachable_nodes(self) -> set[str]:
@@ -118,7 +121,7 @@ class Judge:
         if not reasons or verdict.tone in ("good", "done"):
             return verdict
         failures = [f"{reason} ({pluralize(count, 'pod')})" for reason, count in sorted(reasons.items())]
-        return replace(verdict, tone="bad", text=" · ".join([*failures, verdict.text]))
+        return replace(verdict, tone="bad", text=_SEPARATOR.join([*failures, verdict.text]))
 
     def _judge_cron_job(self, cron_job: StoredObject) -> Verdict:
         owned = self._store.list_by_owner(cron_job.uid) if self._may_list(JOBS) else ()
@@ -184,7 +187,7 @@ def _judge_rollout(kind: str, workload: JsonObject, unreachable: int) -> Verdict
         total = spec.get("replicas", 1)
         fields = ("replicas", "updatedReplicas", "readyReplicas", "availableReplicas")
     current, updated, ready, available = (status.get(field, 0) for field in fields)
-    old = 0 if kind == "ReplicaSet" else max(0, current - updated)
+    old = 0 if kind in objects.REPLICA_KINDS else max(0, current - updated)
     partition = get_nested(spec, "updateStrategy.rollingUpdate.partition") or 0
     to_update = 0 if get_nested(spec, "updateStrategy.type") == "OnDelete" else total - partition
     is_outdated = workload["metadata"].get("generation", 0) > status.get("observedGeneration", inf)

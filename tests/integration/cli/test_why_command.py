@@ -72,8 +72,8 @@ def test_unknown_pod_gets_suggestion(server: Kube32, why: RunCommand) -> None:
     [
         (
             "cm/web",
-            "cm/web: the kind must be one of pod, deployment, replicaset, statefulset, daemonset, job, cronjob, "
-            "service, node, device, firmwarerollout",
+            "cm/web: the kind must be one of pod, deployment, replicaset, replicationcontroller, statefulset, "
+            "daemonset, job, cronjob, service, node, device, firmwarerollout",
         ),
         (
             "ns/barn",

@@ -45,7 +45,7 @@ def test_crash_loop_shows_reason_exit_code_restart_count_and_last_log_lines(clus
     assert status["problems"] == [
         f"container c is in CrashLoopBackOff; it last exited with code 3 (Error), restart count {restarts}"
     ]
-    assert status["logs"] == [{"pod": "p", "container": "c", "lines": LAST_LINES}]
+    assert status["logs"] == [{"pod": "p", "container": "c", "lines": LAST_LINES, "text": "\n".join(LAST_LINES)}]
 
 
 CASES = {
@@ -137,7 +137,8 @@ def test_pending_pod_names_only_its_own_unbound_claim(cluster: Kube32) -> None:
 
 def test_termination_message_that_repeats_the_log_is_shown_once(cluster: Kube32) -> None:
     status = run_pod(cluster, with_container(command=CRASH, terminationMessagePolicy="FallbackToLogsOnError"))
-    assert str(status).count("line 6") == 1
+    assert status["logs"][0]["lines"][-1] == "line 6"
+    assert "line 6" not in str(status | {"logs": []})
 
 
 @pytest.mark.parametrize(

@@ -173,3 +173,21 @@ def test_verdicts_reveal_nothing_that_the_user_may_not_list(tmp_path: Path) -> N
             "headline": "",
         }
         assert "endpoints" not in summary
+
+
+def test_verdict_does_not_repeat_its_headline(cluster: Cluster, api: Http) -> None:
+    template = {"spec": {"containers": [container(command=["true"])], "restartPolicy": "Never"}}
+    jobs = "/apis/batch/v1/namespaces/default/jobs"
+    api.post(jobs, {"metadata": {"name": "once"}, "spec": {"template": template}})
+    cluster.advance("20s")
+    verdict = read_verdict(api, f"{jobs}/once")
+    assert verdict["headline"].startswith("Complete, 1 of 1 completion")
+    assert verdict["text"] == ""
+
+
+def test_replication_controller_is_judged_and_explained(cluster: Cluster, api: Http) -> None:
+    spec = {"replicas": 2, "template": deployment("old")["spec"]["template"]}
+    api.post(f"{CORE}/replicationcontrollers", {"metadata": {"name": "old"}, "spec": spec})
+    cluster.advance("20s")
+    assert read_verdict(api, f"{CORE}/replicationcontrollers/old")["text"] == "Available"
+    assert explain(api, "ReplicationController", "old")["summary"] == "2 of 2 replicas ready"
