@@ -12,14 +12,16 @@ from aiohttp import web
 
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes
 from kube32_sim.apimachinery.group_resources import ENDPOINT_SLICES, NODES, PODS
-from kube32_sim.apimachinery.meta import get_annotations
+from kube32_sim.apimachinery.meta import find_condition, get_annotations, get_controller_of
 from kube32_sim.apimachinery.paths import Endpoint, RequestTarget
 from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
+from kube32_sim.apis import kube32
 from kube32_sim.apis.core.node_state import (
     MEMORY_FREE_ANNOTATION,
     MEMORY_RESOURCES,
+    has_simulated_kubelet,
     list_constant_resources,
     reports_free_resources,
 )
@@ -37,6 +39,8 @@ from kube32_sim.scheduler.kubernetes.requests import compute_pod_requests, parse
 from kube32_sim.storage.objects import HeartbeatRevision, StoredObject
 
 _POLLED_RESOURCES = {ENDPOINT_SLICES, *(RESOURCE_BY_KIND[kind] for kind in objects.KINDS if kind != "Node")}
+
+type _SummaryEncoder = Callable[[StoredObject], bytes | None]
 
 
 def wrap_with_summaries(
@@ -61,16 +65,21 @@ def wrap_with_summaries(
 
 
 class _SummarizingCodec(VersioningCodec):
-    def __init__(self, table: ResourceTable, encode_summary: Callable[[StoredObject], bytes]) -> None:
+    """Adds the summaries. An object for which `encode_summary` returns None is sent without any content."""
+
+    def __init__(self, table: ResourceTable, encode_summary: _SummaryEncoder) -> None:
         super().__init__(table, omits_managed_fields=True)
         self.key = "summary"
         self._encode_summary = encode_summary
 
     def _encode_without_type(self, resource_type: ResourceType, stored: StoredObject) -> bytes:
-        return b'%b,"summary":%b}' % (stored.get_raw_without_managed_fields()[:-1], self._encode_summary(stored))
+        summary = self._encode_summary(stored)
+        if summary is None:
+            return b'{"isOmitted":true}'
+        return b'%b,"summary":%b}' % (stored.get_raw_without_managed_fields()[:-1], summary)
 
 
-def _build_polled_encoder(registry: Registry, context: RequestContext) -> Callable[[StoredObject], bytes]:
+def _build_polled_encoder(registry: Registry, context: RequestContext) -> _SummaryEncoder:
     """Return what summarizes the Services, the workloads or the Clock of one request, for its user."""
     kind, store = context.resource_type.kind, registry.store
 
@@ -80,11 +89,18 @@ def _build_polled_encoder(registry: Registry, context: RequestContext) -> Callab
         attributes = AuthorizationAttributes("list", resource[0], "v1", resource[1], "", namespace)
         return registry.authorizer.decide(context.user, attributes).allowed
 
-    def encode(stored: StoredObject) -> bytes:
+    def encode(stored: StoredObject) -> bytes | None:
         if kind == "Clock":  # The page asks for it every second, and loads its lists only if this count has changed.
             resources = _POLLED_RESOURCES.intersection(store.list_group_resources())
             return orjson.dumps({"changes": sum(store.get_changes(resource).position for resource in resources)})
+        # A Deployment stands for its ReplicaSets, of which it keeps ten. No selector can tell them from orphaned ones.
+        if kind == "ReplicaSet" and context.info.verb == "list" and stored.summarize(_has_deployment):
+            return None
         summary: JsonObject = {"verdict": judge.judge(kind, stored)}
+        if kind in objects.WORKLOAD_KINDS and context.info.verb == "get":
+            # The page has the pods, but not the ReplicaSets and Jobs through which a workload owns them.
+            children = store.list_by_owner(stored.uid) if may_list(PODS) else ()
+            summary["childUids"] = [child.uid for child in children if child.group_resource != PODS]
         if kind == "Service" and context.info.verb == "get":
             summary["columns"] = verdicts.build_text_cells("", kind, stored.get_object())
             if may_list(ENDPOINT_SLICES):
@@ -93,6 +109,11 @@ def _build_polled_encoder(registry: Registry, context: RequestContext) -> Callab
 
     judge = verdicts.Judge(registry, may_list)
     return encode
+
+
+def _has_deployment(replica_set: JsonObject) -> bool:
+    owner = get_controller_of(replica_set) or {}
+    return (owner.get("apiVersion"), owner.get("kind")) == ("apps/v1", "Deployment")
 
 
 def _encode_watched(kind: str, firmware: Firmware, stored: StoredObject) -> bytes:
@@ -129,7 +150,31 @@ def _summarize_node(node: JsonObject, firmware: Firmware) -> JsonObject:
         "capacity": _omit_zeros(capacity | index_amounts_by_name(board.capacity)),
         "reported": _omit_zeros(reported),
         "constant": sorted(constant),
+        "isSimulated": has_simulated_kubelet(node),
+        "firmware": _summarize_firmware(node),
     }
+
+
+def _summarize_firmware(node: JsonObject) -> JsonObject | None:
+    """Return a board's firmware, and the state of its latest update unless that is done. None if it reports none."""
+    annotations = get_annotations(node)
+    version, running = annotations.get(kube32.FIRMWARE_VERSION, ""), annotations.get(kube32.FIRMWARE_SHA256, "")
+    if not version and not running:
+        return None
+    target, failed = annotations.get(kube32.FIRMWARE_TARGET), annotations.get(kube32.FIRMWARE_FAILED)
+    progress = find_condition(node, kube32.FIRMWARE_CONDITION)
+    summary = {"version": version or running[:12], "image": running, "state": "", "step": "", "message": ""}
+    if progress.get("status") == "True":
+        return summary | {"state": "updating", "step": progress.get("reason"), "message": progress.get("message")}
+    # A script may take part in a rollout with the annotations alone, and a board that is off has not begun yet.
+    if target and target not in (running, failed):
+        return summary | {"state": "updating", "step": "Pending"}
+    if annotations.get(kube32.FIRMWARE_STATE) == "Verifying":
+        return summary | {"state": "updating", "step": "Verifying"}
+    if failed:
+        state = "rolled-back" if progress.get("reason") == "RolledBack" else "failed"
+        return summary | {"state": state, "message": progress.get("message")}
+    return summary
 
 
 def _summarize_pod(pod: JsonObject, firmware: Firmware) -> JsonObject:

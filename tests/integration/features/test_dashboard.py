@@ -7,7 +7,8 @@ import pytest
 
 from kube32_sim import Cluster
 from tests.support.http import Http
-from tests.support.objects import pod, service
+from tests.support.objects import deployment, node, pod, service, workload
+from tests.support.summaries import with_summary
 
 PODS = "/api/v1/namespaces/default/pods"
 
@@ -65,3 +66,48 @@ def test_clock_counts_changes_to_polled_objects_and_ignores_heartbeats(api: Http
     assert api.get(f"{clock}?simSummary=true")["summary"]["changes"] == before
     api.post("/api/v1/namespaces/default/services", service("lamp", {"app": "lamp"}))
     assert api.get(f"{clock}?simSummary=true")["summary"]["changes"] > before
+
+
+def test_list_omits_a_replica_set_only_while_a_deployment_controls_it() -> None:
+    apps = "/apis/apps/v1/namespaces/default"
+    with Cluster(profile="kubernetes", clock="virtual") as cluster, closing(Http(cluster.url)) as http:
+
+        def list_apps():
+            cluster.advance("10s")
+            items = http.get(f"{apps}/replicasets?simSummary=true")["items"]
+            return [item["spec"]["selector"]["matchLabels"]["app"] for item in items if not item.get("isOmitted")]
+
+        http.post(f"{apps}/replicasets", workload("bare"))
+        http.post(f"{apps}/deployments", deployment("web"))
+        assert list_apps() == ["bare"]
+        http("DELETE", f"{apps}/deployments/web?propagationPolicy=Orphan")
+        assert list_apps() == ["bare", "web"]
+
+
+@pytest.mark.parametrize(
+    ("annotations", "reason", "state", "step"),
+    [
+        ({}, "UpToDate", "", ""),
+        ({"firmware": "old"}, "UpToDate", "", ""),
+        ({"firmware": "new"}, "UpToDate", "updating", "Pending"),
+        ({"firmware": "new"}, "Downloading", "updating", "Downloading"),
+        ({"firmware": "old", "firmware-state": "Verifying"}, "UpToDate", "updating", "Verifying"),
+        ({"firmware": "new", "firmware-failed": "new"}, "RolledBack", "rolled-back", ""),
+        ({"firmware": "new", "firmware-failed": "new"}, "UpdateFailed", "failed", ""),
+        ({"firmware": "newer", "firmware-failed": "new"}, "RolledBack", "updating", "Pending"),
+    ],
+)
+def test_board_summary_has_the_state_of_its_firmware_update(
+    annotations: dict[str, str], reason: str, state: str, step: str
+) -> None:
+    reported = {"firmware-version": "v1", "firmware-sha256": "old", **annotations}
+    metadata = {"annotations": {f"kube32.io/{key}": value for key, value in reported.items()}}
+    progress = {"type": "FirmwareUpdate", "status": str(reason == "Downloading"), "reason": reason}
+    firmware = with_summary("Node", node("n", metadata=metadata, conditions=[progress]))["summary"]["firmware"]
+    assert firmware["version"] == "v1"
+    assert firmware["state"] == state
+    assert firmware["step"] == step
+
+
+def test_node_that_reports_no_firmware_has_none_in_its_summary() -> None:
+    assert with_summary("Node", node("n"))["summary"]["firmware"] is None
