@@ -1,6 +1,8 @@
 """Save and move pods as requested by Checkpoint objects.
 
 Simulated pods have no memory contents, so a save records only the time, the node and the image digest.
+kube32's own kubelet runs real modules, whose memory this controller can neither take nor restore. So a Checkpoint of
+such a pod fails, as it does on kube32 when a snapshot fails, and no pod is moved to such a node.
 """
 
 from collections.abc import Iterable, Sequence
@@ -11,7 +13,7 @@ from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, parse_optio
 from kube32_sim.apimachinery.meta import get_annotations, get_name, is_condition_true
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
-from kube32_sim.apis.core.node_state import is_node_ready
+from kube32_sim.apis.core.node_state import has_kube32_kubelet, is_node_ready
 from kube32_sim.apis.core.pod.state import build_new_status, is_finished, is_terminating
 from kube32_sim.apis.kube32 import RESTORE_FROM, WASM_SHA256
 from kube32_sim.apis.kube32.migration import EVICTION, FINISHED_PHASES, TRIGGER_LABEL, find_blockers, is_running
@@ -88,12 +90,15 @@ class CheckpointController(Controller):
                 checkpoint, pod, f"the pod cannot be {spec['action'].lower()}d", now, blockers
             )
         source = pod["spec"]["nodeName"]
+        if has_kube32_kubelet(lister.get(NODES, "", source) or {}):
+            problem = f"node {source} has kube32's own kubelet, and the simulator cannot take the memory of its pods"
+            return _build_failure_actions(checkpoint, pod, problem, now)
         facts = {"nodeName": source, "takenAt": format_rfc3339(now), "imageSha256": digest}
         if spec["action"] == "Save":
             saving = build_status_patch(CHECKPOINTS, checkpoint, phase="Saving", **facts)
             saved = _build_event(checkpoint, pod, "Checkpointed", f"saved on node {source}")
             return saving, _build_final_status_patch(checkpoint, "Saved", "", now), saved
-        target, problem = self._select_target(spec.get("target", {}), pod)
+        target, problem = self._select_target(spec.get("target", {}), pod, lister)
         if not target:
             return _build_failure_actions(checkpoint, pod, f"no node fits: {problem}", now)
         message = f"moving from node {source} to node {target}"
@@ -106,7 +111,7 @@ class CheckpointController(Controller):
             _build_event(checkpoint, pod, "Moving", message),
         )
 
-    def _select_target(self, target: JsonObject, pod: JsonObject) -> tuple[str, str]:
+    def _select_target(self, target: JsonObject, pod: JsonObject, lister: Lister) -> tuple[str, str]:
         """Choose the node to move a pod to. Return (node name, ""), or ("", reason) if no other node fits."""
         if self._algorithm is None:
             return "", "the scheduler is disabled"
@@ -136,6 +141,10 @@ class CheckpointController(Controller):
             if self._algorithm.has_plugin_filters and (binding := cache.get_assigned_pod(info.key)):
                 cache.forget(binding)
             scores, rejected = self._algorithm.evaluate(constraints, nodes)
+        for name in list(scores):
+            if has_kube32_kubelet(lister.get(NODES, "", name) or {}):
+                del scores[name]
+                rejected[name] = "kube32's own kubelet needs a pod's saved memory, which the simulator does not have"
         if not scores:
             return "", ", ".join(sorted(set(rejected.values()))) or "there is no other node"
         best = min(scores, key=lambda name: (-scores[name], name))

@@ -2,7 +2,7 @@
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.leniency import BOARD_DOMAINS
-from kube32_sim.apimachinery.meta import find_condition, get_annotations, is_condition_true
+from kube32_sim.apimachinery.meta import find_condition, get_annotations, get_nested, is_condition_true
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.annotations import RUNS_AS, NodeFault
 from kube32_sim.fault_kinds import BOARD_FAULT_KINDS, LINUX_FAULT_KINDS
@@ -32,6 +32,25 @@ def get_runs_as(node: JsonObject) -> str | None:
 def has_simulated_kubelet(node: JsonObject) -> bool:
     """Return whether a simulated kubelet registered a node, or runs it after an import."""
     return bool(get_simulated_node_type(node)) or get_runs_as(node) is not None
+
+
+def has_kube32_kubelet(node: JsonObject) -> bool:
+    """Return whether kube32's own kubelet runs a node, on a board or in its host simulator.
+
+    Scripts copy that kubelet's version and User-Agent, but have no Wasm runtime to report.
+    """
+    runtime = str(get_nested(node, "status.nodeInfo.containerRuntimeVersion"))
+    return runtime.startswith("wasm3://") and not has_simulated_kubelet(node)
+
+
+def has_baseline_kubelet(node: JsonObject) -> bool:
+    """Return whether a node has kube32's own kubelet from before the first release."""
+    return has_kube32_kubelet(node) and MEMORY_FREE_ANNOTATION not in get_annotations(node)
+
+
+def has_released_kubelet(node: JsonObject) -> bool:
+    """Return whether a node has the kubelet of a release of kube32."""
+    return has_kube32_kubelet(node) and MEMORY_FREE_ANNOTATION in get_annotations(node)
 
 
 def find_fault_obstacle(node: JsonObject, fault: NodeFault) -> str:

@@ -52,7 +52,7 @@ class Kube32Handler:
         if info.subresource == "activate":
             return build_response(orjson.dumps(await subresources.activate(self._registry, request)))
         self._registry.get(request)
-        raise errors.not_implemented("checkpoint data is not supported: simulated pods run no code and have no memory")
+        raise errors.not_implemented("checkpoint data is not supported: the simulator does not save a pod's memory")
 
     async def _handle_firmware(self, context: RequestContext) -> web.Response:
         verb = context.info.verb
