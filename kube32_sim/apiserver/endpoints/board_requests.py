@@ -41,6 +41,11 @@ _DEFAULT_MEDIA_TYPES = frozenset(("application/x-www-form-urlencoded", "text/pla
 _CHUNK_BYTES = 512  # the size of the buffer through which kube32 writes a list
 
 
+def is_from_board(request: web.BaseRequest) -> bool:
+    """Return whether a request comes from kube32's kubelet, or from a script that sends the same User-Agent."""
+    return request.headers.get(hdrs.USER_AGENT) == _USER_AGENT
+
+
 def is_list_chunked(context: RequestContext, page: Page) -> bool:
     """Return whether `--strict` sends a list in chunks, as kube32 does unless `limit` has cut it short."""
     # kube32 streams what it reads from its store, whereas it computes endpoints.
@@ -243,7 +248,7 @@ async def handle_upload(registry: Registry, context: RequestContext) -> web.Resp
 
 def limit_warnings(request: web.BaseRequest, response: web.StreamResponse) -> None:
     """Drop excess Warning headers from a response to kube32's kubelet, whose header buffer is small."""
-    if request.headers.get("User-Agent") != _USER_AGENT:
+    if not is_from_board(request):
         return
     size = 0
     for text in response.headers.popall("Warning"):

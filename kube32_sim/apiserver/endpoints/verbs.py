@@ -23,7 +23,7 @@ from kube32_sim.apimachinery.util.offload import LARGE_INPUT_BYTES, run_step
 from kube32_sim.apis import conversion
 from kube32_sim.apis.printers import get_columns
 from kube32_sim.apiserver.admission.plugins.lifecycle import check_namespace
-from kube32_sim.apiserver.endpoints import board_requests, bodies, reviews, websockets
+from kube32_sim.apiserver.endpoints import board_requests, bodies, inline_modules, reviews, websockets
 from kube32_sim.apiserver.endpoints.apply_configuration import ApplyConfiguration
 from kube32_sim.apiserver.endpoints.formats import (
     JsonFormat,
@@ -209,6 +209,8 @@ class ResourceHandler:
         context.observed_revision = stored.revision
         if context.resource_type.converter is not None:
             stored = await convert_stored(context.resource_type, stored)
+        if inline_modules.is_board_reading_pods(context):
+            stored = inline_modules.restore_module(self._registry, context, stored)
         body = response_format.encode_object(context.resource_type, stored)
         if context.accepted is negotiation.DEFAULT_FORMAT:
             return web.Response(body=body, headers=CIMultiDict(JSON_HEADERS))
@@ -250,6 +252,8 @@ class ResourceHandler:
             return await self._list(context)
         if context.resource_type.converter is not None:
             page = await convert_page(context.resource_type, selection, page)
+        if inline_modules.is_board_reading_pods(context):
+            page = inline_modules.restore_modules(self._registry, context, page)
         if board_requests.is_list_chunked(context, page):
             response = self._respond(context.accepted, response_format.encode_list(context.resource_type, page))
             await encode_response(context.request, response)

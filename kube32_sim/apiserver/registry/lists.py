@@ -89,7 +89,11 @@ async def convert_stored(resource_type: ResourceType, stored: StoredObject) -> S
     """
     if resource_type.converter is None:
         return stored
-    obj = await resource_type.converter.convert(stored.get_object())
+    return build_unstored(resource_type, stored, await resource_type.converter.convert(stored.get_object()))
+
+
+def build_unstored(resource_type: ResourceType, stored: StoredObject, obj: JsonObject) -> StoredObject:
+    """Return `obj` under the key and revision of `stored`, to be sent in its place."""
     paths = resource_type.fields
     values = build_field_reader(resource_type)(obj)
     return StoredObject(stored.group_resource, stored.key, obj, stored.revision, paths, values, DecodeCache())

@@ -276,6 +276,8 @@ class ApiHandler:
         context = RequestContext(request, info, query, user, route.target)
         holder.is_routed = True
         warnings = route.warnings
+        if warnings and board_requests.is_from_board(request):
+            warnings = ()  # kube32's kubelet reads the deprecated Endpoints, and its user cannot change that.
         for text in warnings:
             context.stream_headers.add(*build_warning_header(text))
         try:
