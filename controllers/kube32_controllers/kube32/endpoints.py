@@ -23,6 +23,7 @@ from kube32_sim.apimachinery.selectors import compile_map_selector
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apimachinery.util.tasks import yield_to_loop
+from kube32_sim.apis.core.node_state import has_released_kubelet
 from kube32_sim.apis.discovery.endpoint_slices import MANAGED_BY, MANAGER, SERVICE_LABEL, build_numbered_slices
 from kube32_sim.apis.discovery.endpoints import (
     KUBERNETES_SERVICE_KEY,
@@ -94,7 +95,10 @@ class ComputedEndpoints:
     """Derives the read-only Endpoints and EndpointSlices from Services and Pods.
 
     Services are indexed by a label of their selector and remember each pod's entries, so that a change to one pod does
-    not read the others. With `uses_pod_port`, a pod is listed with the port on which its node serves all pods.
+    not read the others.
+
+    The kubelet of a release of kube32 serves all its pods on one port, so they are listed with that. With
+    `uses_pod_port`, so are the pods of every node that reports such a port.
     """
 
     group_resources = frozenset(COMPUTED_RESOURCES)
@@ -108,7 +112,7 @@ class ComputedEndpoints:
         *,
         uses_pod_port: bool = False,
     ) -> None:
-        self._uses_pod_port = uses_pod_port
+        self._read_pod_port = _get_pod_port if uses_pod_port else _get_pod_port_of_release
         self._store = store
         self._broadcasters = tuple(broadcasters)
         for broadcaster in self._broadcasters:
@@ -132,8 +136,7 @@ class ComputedEndpoints:
             self._track_service(stored)
         store.subscribe(self._on_service_changed, [SERVICES])
         store.subscribe(self._on_pod_changed, [PODS])
-        if uses_pod_port:
-            store.subscribe(self._on_node_changed, [NODES])
+        store.subscribe(self._on_node_changed, [NODES])
         if store.defers_durability:
             store.subscribe(self._on_endpoints_changed, COMPUTED_RESOURCES)
 
@@ -179,14 +182,18 @@ class ComputedEndpoints:
                 self._mark_dirty(key)
 
     def _resolve(self, service: JsonObject, pod: JsonObject) -> tuple[PodEndpoint, ...]:
-        """Return a pod's endpoints. They keep their target ports if its node reports no pod port."""
+        """Return a pod's endpoints. They keep their target ports if its node has no pod port."""
         entries = resolve_active_pod_endpoints(service, pod)
-        if self._uses_pod_port and (port := _get_pod_port(self._store.get(NODES, pod["spec"].get("nodeName", "")))):
+        if port := self._find_pod_port(self._store.get(NODES, pod["spec"].get("nodeName", ""))):
             return tuple(_with_port(entry, port) for entry in entries)
         return entries
 
+    def _find_pod_port(self, node: StoredObject | None) -> int | None:
+        return None if node is None else node.summarize(self._read_pod_port)
+
     def _on_node_changed(self, event: Event) -> None:
-        if _get_pod_port(event.previous) != _get_pod_port(None if event.type == "DELETED" else event.stored):
+        current = None if event.type == "DELETED" else event.stored
+        if self._services and self._find_pod_port(event.previous) != self._find_pod_port(current):
             for key, service_state in self._services.items():
                 service_state.entries = None
                 self._mark_dirty(key)
@@ -360,8 +367,13 @@ class ComputedEndpoints:
             )
 
 
-def _get_pod_port(node: StoredObject | None) -> int | None:
-    return None if node is None else get_nested(node.get_object(), "status.daemonEndpoints.kubeletEndpoint.Port")
+def _get_pod_port(node: JsonObject) -> int | None:
+    port: int | None = get_nested(node, "status.daemonEndpoints.kubeletEndpoint.Port")
+    return port
+
+
+def _get_pod_port_of_release(node: JsonObject) -> int | None:
+    return _get_pod_port(node) if has_released_kubelet(node) else None
 
 
 def _with_port(entry: PodEndpoint, port: int) -> PodEndpoint:

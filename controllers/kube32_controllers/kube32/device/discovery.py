@@ -11,6 +11,7 @@ import orjson
 from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
+from kube32_sim.apis.core.node_state import has_kube32_kubelet
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apis.kube32 import I2C_DEVICES, I2C_LABEL_PREFIX
 from kube32_sim.apis.kube32.strategy import DRIVERS, validate_device_spec
@@ -38,12 +39,12 @@ def iter_detected_chips(node: JsonObject) -> Iterator[DetectedChip]:
     """Yield the I2C chips that a node reports, skipping malformed entries.
 
     The chips are read from the `I2C_DEVICES` annotation, or from the labels if that annotation is missing or cannot be
-    parsed.
+    parsed. The labels of kube32's own kubelet do not count, because it also labels a chip that it cannot identify.
     """
     try:
         entries = list(orjson.loads(get_annotations(node)[I2C_DEVICES]))
     except KeyError, TypeError, ValueError:
-        entries = list(_parse_i2c_labels(node["metadata"].get("labels", {})))
+        entries = [] if has_kube32_kubelet(node) else list(_parse_i2c_labels(node["metadata"].get("labels", {})))
     for entry in entries:
         with suppress(KeyError, TypeError, ValueError):
             i2c: JsonObject = {"bus": int(entry["bus"]), "address": f"0x{int(entry['address'], 16):02x}"}
