@@ -1,10 +1,11 @@
-"""Admit CONNECT requests. Validate proxy requests, then reject them because pods have no network."""
+"""Admit CONNECT requests. Validate proxy requests, then reject them, because the simulator connects to nothing."""
 
 from kube32_sim.apimachinery import errors
-from kube32_sim.apimachinery.group_resources import ENDPOINTS
+from kube32_sim.apimachinery.group_resources import ENDPOINTS, NODES
 from kube32_sim.apimachinery.paths import Query, parse_bool_param
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.integers import parse_clamped
+from kube32_sim.apis.core.node_state import has_simulated_kubelet
 from kube32_sim.apis.ip_validation import parse_ip_sloppy
 from kube32_sim.apis.sim.annotations import get_node_fault
 from kube32_sim.apiserver.admission.request import CONNECT
@@ -62,13 +63,19 @@ async def build_proxy_error(registry: Registry, request: WriteRequest) -> errors
     """
     name, port = _split_proxy_target(request)
     request = request._replace(name=name)
-    if request.resource_type.kind == "Service":
+    kind = request.resource_type.kind
+    target = f"{kind.lower()} {request.name}"
+    if kind == "Service":
         await _check_service(registry, request, port)
     else:
         obj = registry.get(request).get_object()
-        if request.resource_type.kind == "Pod" and not _is_reachable(obj):
+        if kind == "Pod" and not _is_reachable(obj):
             raise errors.bad_request("address not allowed")
-    target = f"{request.resource_type.kind.lower()} {request.name}"
+        node = registry.store.get(NODES, obj["spec"].get("nodeName", "") if kind == "Pod" else name)
+        if node is not None and not node.summarize(has_simulated_kubelet):
+            return errors.not_implemented(
+                f"proxy is not supported: the simulator does not connect to {target}, whose kubelet is external"
+            )
     return errors.not_implemented(f"proxy is not supported: {target} is simulated and has no network")
 
 

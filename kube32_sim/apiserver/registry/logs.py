@@ -237,6 +237,14 @@ def _select_attempt(pod: JsonObject, container: str, previous: bool) -> tuple[in
     )
 
 
+def is_reported_as_never_started(pod: JsonObject, container: str) -> bool:
+    """Return whether a pod's status shows that a container has not run yet, or that the pod has failed without it."""
+    status = _get_container_status(pod, container)
+    if not status:
+        return pod["status"].get("phase") == "Failed"
+    return "waiting" in (status.get("state") or ()) and not (status.get("lastState") or status.get("restartCount"))
+
+
 def had_started(earlier: JsonObject, pod: JsonObject, options: LogOptions) -> bool:
     """Return whether an earlier revision of a pod already shows the attempt whose log is requested."""
     try:

@@ -140,14 +140,8 @@ class KubectlHints:
                 return f"kube32 keeps no rollout history; to go back, apply the earlier manifest, or {_USE_KUBERNETES}"
             case ["rollout", "status"], "statefulsets" if self.has_kube32_workloads:
                 return f"kube32 has no StatefulSet controller, so this rollout will not finish; {_USE_KUBERNETES}"
-            case ["top", _], _ if context.info.group == "metrics.k8s.io" and _shows_only_zeros(response.body):
-                scope = ("-n", context.info.namespace) if context.info.namespace else ("-A",)
-                metrics = self._commands_for(context).kubectl("get", "podmetrics", *scope)
-                return (
-                    "simulated memory usage follows the requests, and kubectl top shows less than 1Mi as 0Mi; set "
-                    "requests, a ContainerBehavior's usage, or the annotations sim.kube32.io/cpu-usage and "
-                    f"sim.kube32.io/memory-usage, and run `{metrics}` for exact values"
-                )
+            case ["top", _], _ if context.info.group == "metrics.k8s.io":
+                return self._explain_zero_usage(context, _list_metrics(response.body)) or ""
             case ["attach"], "pods" if context.info.verb == "get":
                 # kubectl shows no warnings of the stream itself, and this request does not name the container yet.
                 pod = self.registry.get(context.to_write_request()).get_object()
@@ -159,6 +153,28 @@ class KubectlHints:
                 # These commands read a single pod only to wait for it, so `--wait=false` gets no warning.
                 return self._explain_frozen_deletion(context) or ""
         return ""
+
+    def _explain_zero_usage(self, context: RequestContext, metrics: list[JsonObject]) -> str | None:
+        """Return a warning if `kubectl top` would show nothing but zeros."""
+        if not _shows_only_zeros(metrics):
+            return None
+        scope = ("-n", context.info.namespace) if context.info.namespace else ("-A",)
+        exact = self._commands_for(context).kubectl("get", "podmetrics", *scope)
+        if not any(map(self._is_usage_simulated, metrics)):
+            return f"kubectl top shows less than 1Mi as 0Mi; run `{exact}` for exact values"
+        return (
+            "simulated memory usage follows the requests, and kubectl top shows less than 1Mi as 0Mi; set "
+            "requests, a ContainerBehavior's usage, or the annotations sim.kube32.io/cpu-usage and "
+            f"sim.kube32.io/memory-usage, and run `{exact}` for exact values"
+        )
+
+    def _is_usage_simulated(self, metrics: JsonObject) -> bool:
+        """Return whether the metrics of a pod or a node come from a simulated kubelet, and not from an upload."""
+        node = get_name(metrics)
+        if namespace := metrics["metadata"].get("namespace"):
+            pod = self.registry.store.get(PODS, f"{namespace}/{get_name(metrics)}")
+            node = pod.get_field_value("spec.nodeName") if pod else ""
+        return has_simulated_kubelet(logs.get_node(self.registry, node))
 
     def _explain_frozen_deletion(self, context: RequestContext) -> str | None:
         """Return a warning if a pod's deletion waits for the virtual clock, and not for another program."""
@@ -205,9 +221,15 @@ def _check_room_to_debug(node: JsonObject) -> None:
         )
 
 
-def _shows_only_zeros(body: object) -> bool:
-    """Return whether each row of a Metrics API response has no memory, or would be printed as `0m` and `0Mi`."""
-    metrics = orjson.loads(body) if isinstance(body, bytes) and body.startswith(b"{") else {"items": []}
-    usages = [each["usage"] for item in metrics.get("items", [metrics]) for each in item.get("containers", [item])]
-    rows = [(quantity.parse_value(usage["cpu"]), quantity.parse_value(usage["memory"])) for usage in usages]
+def _list_metrics(body: object) -> list[JsonObject]:
+    """Return the objects in a JSON response of the Metrics API."""
+    document = orjson.loads(body) if isinstance(body, bytes) and body.startswith(b"{") else {"items": []}
+    return list(document.get("items", [document]))
+
+
+def _shows_only_zeros(metrics: list[JsonObject]) -> bool:
+    """Return whether each row has no memory, or would be printed as `0m` and `0Mi`."""
+    usages = [each["usage"] for item in metrics for each in item.get("containers", [item])]
+    # A board reports no CPU until it has taken two samples.
+    rows = [[quantity.parse_value(usage.get(name, "0")) for name in ("cpu", "memory")] for usage in usages]
     return bool(rows) and all(memory == 0 or (cpu == 0 and memory < 2**20) for cpu, memory in rows)

@@ -12,6 +12,7 @@ from kube32_sim.apimachinery.meta import get_annotations, get_nested
 from kube32_sim.apimachinery.options import LogOptions, parse_log_options
 from kube32_sim.apimachinery.paths import Endpoint, RequestTarget
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.node_state import has_kube32_kubelet
 from kube32_sim.apis.sim.annotations import LOG
 from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext
 from kube32_sim.apiserver.registry import logs
@@ -68,12 +69,16 @@ class MissingLogs:
         return [LOST_WARNING] if logs.had_started(earlier, pod.get_object(), options) else []
 
     def _explain_missing_upload(self, pod: JsonObject) -> str | None:
-        """Return a warning if a pod's kubelet has not uploaded the pod's log."""
-        if self._registry.logs.get(pod, pod["spec"]["containers"][0]["name"]) is not None:
+        """Return a warning if a pod's kubelet has not uploaded the log of a container that may have run."""
+        container = pod["spec"]["containers"][0]["name"]
+        if self._registry.logs.get(pod, container) is not None or logs.is_reported_as_never_started(pod, container):
             return None
         # The text names neither the pod nor its node, so that a fleet's script gets this warning only once.
+        problem = "the pod's kubelet has uploaded no log for it since the server started"
+        if has_kube32_kubelet(logs.get_node(self._registry, pod["spec"]["nodeName"])):
+            return f"{problem}; kube32 uploads new lines shortly after a pod writes them"
         return (
-            "the pod's kubelet has uploaded no log for it since the server started; "
+            f"{problem}; "
             'it must POST lines such as {"epoch":1,"seq":1,"m":"hello"} to '
             "/api/v1/namespaces/NAMESPACE/pods/NAME/log"
         )
