@@ -11,7 +11,7 @@ from contextlib import suppress
 
 import aiohttp
 
-MEMORY_KI = 256
+MEMORY_KI = 384
 POD_MEMORY_KI = 16  # Every pod takes this much here. ../esp32_kubelet.py reads what it requests.
 INTERVAL = 5  # seconds; a third of the Lease's duration
 MAX_SILENCE = 7  # seconds after which a heartbeat no longer waits for the end of a sync

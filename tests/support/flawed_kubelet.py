@@ -29,6 +29,7 @@ class Kubelet:
     def __init__(self, url, flaw=""):
         self.address = url.removeprefix("http://")
         self.flaw = flaw
+        self.memory = 32  # Ki
         self.running = set()
         self.ever_started = set()
         self.firmware = {"sha256": "0" * 64, "state": "Confirmed"}
@@ -48,7 +49,7 @@ class Kubelet:
 
     def register(self):
         labels = {} if self.flaw == "no-hostname" else {"kubernetes.io/hostname": "shelf"}
-        status = {"conditions": READY, "allocatable": {"memory": "32Ki"}}
+        status = {"conditions": READY, "allocatable": {"memory": f"{self.memory}Ki"}}
         node = {"metadata": {"name": "shelf", "labels": labels | {"kube32.io/board": "tiny"}}, "status": status}
         if self.flaw == "runs-as":
             node["metadata"]["annotations"] = {"sim.kube32.io/runs-as": "{}"}
@@ -63,7 +64,7 @@ class Kubelet:
         if self.send("PATCH", f"{LEASES}/shelf", renewal, tolerate=[404]).status == 404 and self.flaw != "ignores-404":
             self.register()
         pods = {"constant-memory": (), "leaks-memory": self.ever_started}.get(self.flaw, self.running)
-        metadata = {"annotations": {"kube32.io/memory-free": f"{32 - len(pods)}Ki"}}
+        metadata = {"annotations": {"kube32.io/memory-free": f"{self.memory - len(pods)}Ki"}}
         if self.flaw == "adds-runs-as":
             metadata["annotations"]["sim.kube32.io/runs-as"] = "{}"
         node = json.load(self.send("PATCH", "/api/v1/nodes/shelf", {"metadata": metadata}))

@@ -1,6 +1,8 @@
 """Arguments of `kube32-sim check-kubelet`."""
 
+from kube32_sim.cli.arguments.flags import add_flag
 from kube32_sim.cli.arguments.parser import Commands, add_command, add_output_option, parse_duration_argument
+from kube32_sim.options import SERVE_OPTIONS
 
 
 def add_parser(commands: Commands) -> None:
@@ -53,10 +55,12 @@ def add_parser(commands: Commands) -> None:
         action="store_true",
         help="Use strict clusters, to rule out the listed differences of a board's API server.",
     )
+    firmware = SERVE_OPTIONS["firmware"]._replace(default_text="baseline")
+    add_flag(parser, "firmware", firmware)
     parser.add_argument(
         "--listen",
         metavar="HOST:PORT",
         help="Check a board instead of a command. The checks run in turn on this address, where they accept any "
-        "client. The check reboot is skipped.",
+        "client. The check reboot is skipped. So is firmware, whose image cannot boot, unless --only names it.",
     )
     add_output_option(parser)

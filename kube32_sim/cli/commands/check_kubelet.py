@@ -26,7 +26,12 @@ STRICT_HINT = "A board's server differs from these clusters. To check against it
 def run(parsed: argparse.Namespace) -> int:
     _validate(parsed)
     results = {name: CheckResult(name, "Skipped") for name in CHECKS if name in (parsed.only or CHECKS)}
-    skipped = [*parsed.skip, "reboot"] if parsed.listen else parsed.skip
+    skipped = list(parsed.skip)
+    if parsed.listen:
+        skipped.append("reboot")
+        if not parsed.only and "firmware" not in skipped:
+            skipped.append("firmware")
+            results["firmware"].message = "its image cannot boot; pass --only firmware to send it to the board anyway"
     selected = [name for name in results if name not in skipped]
     if not selected:
         raise OptionError(f"{'--skip' if parsed.skip else '--listen skips reboot, which'} leaves no check to run")
@@ -80,10 +85,24 @@ def _run_checks(parsed: argparse.Namespace, names: list[str]) -> list[CheckResul
 
     runner: CheckRunner | BoardRunner
     if parsed.listen is None:
-        runner = CheckRunner(parsed.script, parsed.timeout, parsed.jobs, parsed.strict, show_progress)
+        runner = CheckRunner(
+            parsed.script,
+            timeout=parsed.timeout,
+            jobs=parsed.jobs,
+            strict=parsed.strict,
+            firmware=parsed.firmware,
+            on_finished=show_progress,
+        )
         print_stderr(f"Running {pluralize(len(names), 'check')} in real time, which can take a minute...")
     else:
-        runner = BoardRunner(*_parse_address(parsed.listen), parsed.timeout, parsed.strict, show_progress, print_stderr)
+        runner = BoardRunner(
+            *_parse_address(parsed.listen),
+            timeout=parsed.timeout,
+            strict=parsed.strict,
+            firmware=parsed.firmware,
+            on_finished=show_progress,
+            notify=print_stderr,
+        )
         print_stderr("The clusters accept any client as an administrator, and run no local program.")
 
     async def collect_results() -> None:

@@ -43,6 +43,7 @@ class Bench:
     Attributes:
         script: None if the kubelet is a board, which the check can neither start nor kill.
         name: The name of the script's node, once it has registered.
+        idle_node: That Node when it first was Ready, before it got any pod.
         expected: What the latest step waited for.
         lease_seconds: The duration of the node's Lease when `poll` last saw it. It outlasts the Lease's deletion.
         has_started_pod: `poll` has seen a pod that was Running or had Succeeded.
@@ -54,7 +55,9 @@ class Bench:
         self.api = ClusterOperations(cluster)
         self.requests = cluster.history.log_requests()
         cluster.history.log_events()  # A strict cluster drops old Events, which a check may look for.
+        self.firmware = cluster.profile.firmware
         self.name = ""
+        self.idle_node: JsonObject = {}
         self.expected = "the command starts"
         self.lease_seconds = DEFAULT_LEASE_SECONDS
         self.has_started_pod = False
@@ -100,6 +103,14 @@ class Bench:
     def timeout(self) -> float:
         """The seconds to wait for a step. The default grows with the Lease, because heartbeats are then rarer."""
         return self._timeout or max(DEFAULT_TIMEOUT, min(self.lease_seconds, MAX_LEASE_SECONDS))
+
+    async def start_script(self) -> None:
+        assert self.script is not None
+        try:
+            await self.script.start()
+        except OSError as error:
+            remedy = "name a program and then its arguments as separate words, as in: -- python3 kubelet.py {url}"
+            raise CheckError(f"the command cannot start: {error}", remedy) from error
 
     async def poll(self, condition: Callable[[], object], seconds: float) -> bool:
         """Wait for a condition. Return False if the time passes or the script exits first."""

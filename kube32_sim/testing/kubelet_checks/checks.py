@@ -5,34 +5,41 @@ The checks look at what a script writes, and not at how it does so, so that any 
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import partial
 from math import inf
-from operator import gt, lt
 
 from kube32_sim.apimachinery.group_resources import JOBS, LEASES, NODES, PODS
 from kube32_sim.apimachinery.meta import find_condition, get_name, get_nested, is_condition_true
-from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, MEMORY_FREE_ANNOTATION, is_node_ready
 from kube32_sim.apis.core.taints import NO_EXECUTE, UNREACHABLE
 from kube32_sim.features.faults.scenario import MAX_LATENCY, VERBS
 from kube32_sim.features.why.diagnosis import reports_first_container_ready
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL
-from kube32_sim.testing.kubelet_checks.bench import MAX_LEASE_SECONDS, Bench, CheckError
+from kube32_sim.testing.kubelet_checks.bench import MAX_LEASE_SECONDS, Bench, CheckError, CheckSkippedError
 from kube32_sim.testing.kubelet_checks.evidence import (
     explain_misplaced_status,
     explain_rejected_write,
     explain_unparsed_request,
 )
 from kube32_sim.testing.kubelet_checks.firmware import check_firmware
-from kube32_sim.testing.kubelet_checks.script import Script
+from kube32_sim.testing.kubelet_checks.manifests import LABELS, build_job_spec, build_pod, build_template
+from kube32_sim.testing.kubelet_checks.node_memory import (
+    ECHO_MEMORY,
+    KIB,
+    MIN_NODE_MEMORY,
+    choose_memory,
+    choose_memory_of_eight,
+    describe_memory,
+    has_psram,
+    read_allocatable,
+    read_free_memory,
+    sum_eight_pods,
+)
 
 OUTAGE_SECONDS = 8
 EXPIRY_MARGIN = 2  # seconds for the node controller to act on an expired Lease
-POD_MEMORY = "4Ki"  # small enough for any board
-LABELS = {"app": "check"}
-SMALL_POD_MEMORY = "1Ki"  # for eight pods at once
 OTHER_NAMESPACE = "kube-system"
 LONG_NAME = "from-a-deployment-with-a-long-name-7d4b9c6f8-x2x9z"
 LAST_APPLIED = {"kubectl.kubernetes.io/last-applied-configuration": '{"metadata":{"annotations":{}},"spec":{}}\n'}
@@ -56,11 +63,12 @@ REMEMBER_UIDS = "remember pods by metadata.uid, not by name"
 async def join(bench: Bench) -> None:
     """Start, register a Node under any name, and report it Ready."""
     if bench.script:
-        await _start_script(bench.script)
+        await bench.start_script()
     if not await bench.expect("a Node is registered", lambda: bench.node):
         raise explain_rejected_write(bench, NODES) or explain_unparsed_request(bench) or _explain_missing_node(bench)
     bench.name = get_name(bench.node)
     await _expect_ready_node(bench)
+    bench.idle_node = bench.node
 
 
 async def check_lease(bench: Bench) -> None:
@@ -82,10 +90,7 @@ async def check_pod(bench: Bench) -> None:
         remedy = 'report status.containerStatuses: [{"name": "main", "ready": true, "state": {"running": {}}}]'
         seen = "container main is not reported as ready and running, so kubectl shows READY 0/1"
         raise explain_rejected_write(bench, PODS) or CheckError(seen, f"{remedy}, with the container's own name")
-    await bench.api.delete("pod/check")
-    if not await bench.expect("the deleted pod is removed", lambda: not bench.find_pod()):
-        remedy = "stop a pod that has a metadata.deletionTimestamp, and DELETE it with ?gracePeriodSeconds=0"
-        raise CheckError("pod check is still Terminating", remedy)
+    await _delete_and_expect_no_pod(bench, "pod/check")
 
 
 async def check_pods(bench: Bench) -> None:
@@ -95,29 +100,32 @@ async def check_pods(bench: Bench) -> None:
     than one that the script has read, and the last comes alone, so that a list that is too long is noticed before the
     replacement.
     """
-    await _try_ordinary_pods(bench)
-    other = _build_pod("twin", SMALL_POD_MEMORY, namespace=OTHER_NAMESPACE)
+    memory = choose_memory_of_eight(bench.idle_node, bench.firmware)
+    _skip_unless_eight_pods_fit(bench, memory)
+    await _try_ordinary_pods(bench, memory)
+    other = build_pod("twin", memory, namespace=OTHER_NAMESPACE)
     remedy = f"use the metadata.namespace of each pod, and GET /api/v1/pods, which has all namespaces: {RUN_PODS}"
     await _run_pods(bench, [(other, remedy)])
-    remedy = "accept a pod without labels and without resources.requests.memory, and count 16Ki for it"
-    await _run_pods(bench, [(_build_pod("no-resources", None, labels={}), remedy)])
-    applied = _build_pod(LONG_NAME, SMALL_POD_MEMORY, annotations=LAST_APPLIED)
+    default = f"{bench.firmware.default_memory // KIB}Ki"
+    remedy = f"accept a pod without labels and without resources.requests.memory, and count {default} for it"
+    await _run_pods(bench, [(build_pod("no-resources", None, labels={}), remedy)])
+    applied = build_pod(LONG_NAME, memory, annotations=LAST_APPLIED)
     await _run_pods(
         bench,
         [
-            *((_build_pod(f"web-{number}", SMALL_POD_MEMORY), READ_ALL_PODS) for number in (3, 2, 1)),
+            *((build_pod(f"web-{number}", memory), READ_ALL_PODS) for number in (3, 2, 1)),
             (applied, f"accept long names, and annotations that contain JSON; also {READ_ALL_PODS}"),
-            (_build_pod("twin", SMALL_POD_MEMORY), f"{REMEMBER_UIDS}, because two namespaces can use one name"),
+            (build_pod("twin", memory), f"{REMEMBER_UIDS}, because two namespaces can use one name"),
         ],
     )
-    await _run_pods(bench, [(_build_pod("web-4", SMALL_POD_MEMORY), READ_ALL_PODS)])
+    await _run_pods(bench, [(build_pod("web-4", memory), READ_ALL_PODS)])
 
     def count_ready() -> int:
         return sum(_is_running_and_ready(each.get_object()) for each in bench.cluster.store.list(PODS))
 
     if not await bench.expect("eight pods are Ready at once", lambda: count_ready() == 8):
         raise CheckError(f"only {count_ready()} of 8 pods stayed Ready", "keep each pod running until it is deleted")
-    await _replace_pod(bench, "web-4")
+    await _replace_pod(bench, "web-4", memory)
     bench.expected = "the node stays Ready while its pods start"
     if await _has_node_failed(bench):
         raise CheckError(
@@ -128,6 +136,10 @@ async def check_pods(bench: Bench) -> None:
 
 async def check_memory(bench: Bench) -> None:
     """Report less allocatable memory while a pod runs, and more after a deletion, a forced deletion and a Job."""
+    if not read_free_memory(bench.node):
+        raise CheckSkippedError(
+            f"node {bench.name} reports the free memory of its computer, in which no pod shows; give it --psram 0"
+        )
     await bench.wait_for_main_loop()
     if bench.script is None:  # A board's first report may still count the pods of the previous check.
         await bench.wait_for_main_loop()
@@ -157,7 +169,8 @@ async def check_daemonset(bench: Bench) -> None:
     def get_hostname() -> object:
         return (get_nested(bench.node, "metadata.labels") or {}).get(HOSTNAME_LABEL)
 
-    await _create(bench, "apps/v1", "DaemonSet", {"selector": {"matchLabels": LABELS}, "template": _build_template()})
+    template = build_template(choose_memory(bench.idle_node))
+    await _create(bench, "apps/v1", "DaemonSet", {"selector": {"matchLabels": LABELS}, "template": template})
     if not await bench.expect("the DaemonSet's pod can select the node", lambda: get_hostname() == bench.name):
         label = f"the label {HOSTNAME_LABEL}={get_hostname()}" if get_hostname() else f"no label {HOSTNAME_LABEL}"
         raise CheckError(f"node {bench.name} has {label}", "set it to the node's name when you register")
@@ -201,13 +214,14 @@ async def check_reboot(bench: Bench) -> None:
     await bench.wait_for_main_loop()
     with_one_pod = await _run_counted_pod(bench, "earlier")
     await bench.script.kill()
-    await _start_script(bench.script)
+    await bench.start_script()
     remedy = "keep the node's name, and if registering returns 409, PATCH the existing Node and carry on"
     await _expect_renewal(bench, "the script was killed and started again", remedy)
     await _run_pod(bench, READ_ALL_PODS)
-    if not await bench.expect("both pods use memory", lambda: any(map(lt, _read_free_memory(bench), with_one_pod))):
+    if with_one_pod and not await bench.expect("both pods use memory", lambda: _has_less_memory(bench, with_one_pod)):
+        free = min(with_one_pod.values())
         raise CheckError(
-            f"node {bench.name} had {min(with_one_pod)} bytes free with one pod, and no less with two after a reboot",
+            f"node {bench.name} had {free} bytes free with one pod, and no less with two after a reboot",
             "start the pods that are already listed as Running too, and subtract the memory of all pods",
         )
 
@@ -241,7 +255,8 @@ async def check_eviction(bench: Bench) -> None:
     """Become Ready after a partition, and run the pod that was evicted and has come back with the same UID."""
     await bench.wait_for_main_loop()
     toleration = {"key": UNREACHABLE, "operator": "Exists", "effect": NO_EXECUTE, "tolerationSeconds": 0}
-    await _create(bench, "v1", "Pod", _build_template()["spec"] | {"tolerations": [toleration]})
+    spec = build_template(choose_memory(bench.idle_node))["spec"]
+    await _create(bench, "v1", "Pod", spec | {"tolerations": [toleration]})
     await _expect_ready_pod(bench, RUN_PODS)
     # The node fault `partitioned` would still let most scripts list their pods, and so learn of the eviction.
     await bench.api.api_fault("*", "*", 503, times=None)
@@ -293,14 +308,6 @@ CHECKS: dict[str, Callable[[Bench], Awaitable[None]]] = {
 # These checks ask for nothing before their first pod, so one that fails without it shows that the script starts none.
 BEGIN_WITH_POD = frozenset(("pod", "pods", "memory", "job", "endpoints", "reboot", "eviction"))
 NEED_POD = BEGIN_WITH_POD | {"daemonset", "outage"}
-
-
-async def _start_script(script: Script) -> None:
-    try:
-        await script.start()
-    except OSError as error:
-        remedy = "name a program and then its arguments as separate words, as in: -- python3 kubelet.py {url}"
-        raise CheckError(f"the command cannot start: {error}", remedy) from error
 
 
 def _explain_missing_node(bench: Bench) -> CheckError:
@@ -373,46 +380,33 @@ def _compute_expiry_wait(bench: Bench) -> int:
     return bench.lease_seconds + EXPIRY_MARGIN
 
 
-def _read_free_memory(bench: Bench) -> tuple[int, int]:
-    """Return the free bytes according to the node's status, and to the annotation in which newer firmware has them."""
-    node = bench.node
-    allocatable = get_nested(node, "status.allocatable.memory") or get_nested(node, "status.capacity.memory") or "0"
-    annotated = (get_nested(node, "metadata.annotations") or {}).get(MEMORY_FREE_ANNOTATION, allocatable)
-    return parse_amount(allocatable), parse_amount(annotated)
+def _has_less_memory(bench: Bench, earlier: Mapping[str, int]) -> bool:
+    return any(free < earlier.get(place, free) for place, free in read_free_memory(bench.node).items())
 
 
-async def _run_counted_pod(bench: Bench, name: str) -> tuple[int, int]:
-    """Run a pod, wait until the node reports less free memory, and return that report."""
-    idle = _read_free_memory(bench)
-    await _run_pods(bench, [(_build_pod(name), RUN_PODS)])
-    if not await bench.expect("free memory falls", lambda: any(map(lt, _read_free_memory(bench), idle))):
+def _has_more_memory(bench: Bench, earlier: Mapping[str, int]) -> bool:
+    return any(free > earlier.get(place, free) for place, free in read_free_memory(bench.node).items())
+
+
+async def _run_counted_pod(bench: Bench, name: str) -> dict[str, int]:
+    """Run a pod, wait until the node reports less free memory, and return that report. See `read_free_memory`."""
+    idle = read_free_memory(bench.node)
+    await _run_pod(bench, name=name)
+    if idle and not await bench.expect("free memory falls", lambda: _has_less_memory(bench, idle)):
+        place = f"the annotation {MEMORY_FREE_ANNOTATION}"
+        if not bench.firmware.has_constant_memory:
+            place = f"status.allocatable.memory, or from {place}"
         raise explain_rejected_write(bench, NODES) or CheckError(
-            f"node {bench.name} reports {min(idle)} bytes free without a pod, and no less with one",
-            f"subtract running pods from status.allocatable.memory, or from the annotation {MEMORY_FREE_ANNOTATION}",
+            f"node {bench.name} reports {min(idle.values())} bytes free without a pod, and no less with one",
+            f"subtract running pods from {place}",
         )
-    return _read_free_memory(bench)
+    return read_free_memory(bench.node)
 
 
-async def _expect_more_memory(bench: Bench, busy: tuple[int, int], event: str, remedy: str) -> None:
-    if not await bench.expect("free memory rises again", lambda: any(map(gt, _read_free_memory(bench), busy))):
-        seen = f"node {bench.name} reports {min(busy)} bytes free with a pod, and no more after {event}"
+async def _expect_more_memory(bench: Bench, busy: Mapping[str, int], event: str, remedy: str) -> None:
+    if not await bench.expect("free memory rises again", lambda: _has_more_memory(bench, busy)):
+        seen = f"node {bench.name} reports {min(busy.values())} bytes free with a pod, and no more after {event}"
         raise CheckError(seen, remedy)
-
-
-def _build_template(memory: str | None = POD_MEMORY, *, exits: bool = False) -> JsonObject:
-    container = {
-        "name": "main",
-        "image": "wasm://embedded/echo",
-        "command": ["true"] if exits else ["sleep", "3600"],
-        "resources": {"requests": {"memory": memory}} if memory else {},
-    }
-    spec = {"containers": [container], "restartPolicy": "Never" if exits else "Always"}
-    return {"metadata": {"labels": LABELS}, "spec": spec}
-
-
-def _build_pod(name: str, memory: str | None = POD_MEMORY, **metadata: object) -> JsonObject:
-    metadata = {"name": name, "namespace": "default", "labels": LABELS} | metadata
-    return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": _build_template(memory)["spec"]}
 
 
 async def _create(bench: Bench, api_version: str, kind: str, spec: JsonObject) -> None:
@@ -421,14 +415,46 @@ async def _create(bench: Bench, api_version: str, kind: str, spec: JsonObject) -
 
 
 async def _run_job(bench: Bench) -> None:
-    await _create(bench, "batch/v1", "Job", {"backoffLimit": 0, "template": _build_template(exits=True)})
-    if not await bench.expect("the Job is Complete", lambda: is_condition_true(bench.find(JOBS), "Complete")):
-        remedy = "to complete a Job, report phase Succeeded when a pod whose restartPolicy is not Always has ended"
-        raise _explain_pod(bench, bench.find_pod(), remedy if bench.has_started_pod else RUN_PODS)
+    """Complete a Job.
+
+    A kubelet that really runs modules ignores the command, and `echo` never ends. It then gets a Job whose module does.
+    That one cannot come first, because a script may know no image but `echo`.
+    """
+
+    def is_complete() -> bool:
+        return is_condition_true(bench.find(JOBS), "Complete")
+
+    def get_phase() -> object:
+        return get_nested(bench.find_pod(), "status.phase")
+
+    async def expect(expected: str, condition: Callable[[], bool]) -> None:
+        if not await bench.expect(expected, lambda: is_complete() or condition()):
+            remedy = "to complete a Job, report phase Succeeded when a pod whose restartPolicy is not Always has ended"
+            raise _explain_pod(bench, bench.find_pod(), remedy if bench.has_started_pod else RUN_PODS)
+
+    memory = choose_memory(bench.idle_node)
+    await _create(bench, "batch/v1", "Job", build_job_spec(memory))
+    if memory == ECHO_MEMORY:
+        await expect("the Job's pod starts", lambda: get_phase() in ("Running", "Succeeded", "Failed"))
+        await bench.poll(lambda: get_phase() != "Running", min(bench.timeout, bench.lease_seconds))
+        if get_phase() == "Running":
+            await _delete_and_expect_no_pod(bench, "job/check")
+            await _create(bench, "batch/v1", "Job", build_job_spec(memory, inline_module=True))
+            await expect("the Job is Complete", lambda: _has_crashed(bench.find_pod()))
+            if _has_crashed(bench.find_pod()) and not has_psram(bench.node):
+                raise CheckSkippedError(f"node {bench.name} has no PSRAM, which a board needs for a module that ends")
+    await expect("the Job is Complete", lambda: False)
 
 
-async def _run_pod(bench: Bench, remedy: str = RUN_PODS) -> None:
-    await _run_pods(bench, [(_build_pod("check"), remedy)])
+async def _delete_and_expect_no_pod(bench: Bench, reference: str) -> None:
+    await bench.api.delete(reference)
+    if not await bench.expect("the deleted pod is removed", lambda: not bench.find_pod()):
+        remedy = "stop a pod that has a metadata.deletionTimestamp, and DELETE it with ?gracePeriodSeconds=0"
+        raise CheckError(f"pod {get_name(bench.find_pod())} is still Terminating", remedy)
+
+
+async def _run_pod(bench: Bench, remedy: str = RUN_PODS, *, name: str = "check") -> None:
+    await _run_pods(bench, [(build_pod(name, choose_memory(bench.idle_node)), remedy)])
 
 
 async def _run_pods(bench: Bench, pods: Sequence[tuple[JsonObject, str]]) -> None:
@@ -439,28 +465,53 @@ async def _run_pods(bench: Bench, pods: Sequence[tuple[JsonObject, str]]) -> Non
         await _expect_ready_pod(bench, remedy, get_name(pod), pod["metadata"]["namespace"])
 
 
-async def _try_ordinary_pods(bench: Bench) -> None:
+def _skip_unless_eight_pods_fit(bench: Bench, memory: int) -> None:
+    """Skip the check if the firmware counts more for eight pods than a node has that is large enough for the others."""
+    needed = sum_eight_pods(memory, bench.firmware)
+    if MIN_NODE_MEMORY <= read_allocatable(bench.idle_node) < needed:
+        reason = f"eight pods take {needed // KIB}Ki under --firmware {bench.firmware.name}"
+        raise CheckSkippedError(f"{describe_memory(bench.idle_node)}, but {reason}")
+
+
+async def _run_first_of_eight_pods(bench: Bench, name: str, memory: int) -> None:
+    """Run a pod. Skip the check if it crashes with less memory than the node's pods get in the other checks."""
+    is_reduced = memory < ECHO_MEMORY and choose_memory(bench.idle_node) == ECHO_MEMORY
+    await bench.api.create(build_pod(name, memory))
+
+    def is_too_small() -> bool:
+        return is_reduced and _has_crashed(bench.find_pod(name))
+
+    def has_result() -> bool:
+        return _is_running_and_ready(bench.find_pod(name)) or is_too_small()
+
+    if not await bench.expect("the pod is Running and Ready", has_result):
+        raise _explain_pod(bench, bench.find_pod(name), RUN_PODS)
+    if is_too_small():
+        raise CheckSkippedError(f"{describe_memory(bench.idle_node)}, which cannot hold the modules of eight pods")
+
+
+async def _try_ordinary_pods(bench: Bench, memory: int) -> None:
     """Show that the script runs pods at all, and can read a list of two. Leave no pod behind."""
-    await _run_pods(bench, [(_build_pod("ordinary-1", SMALL_POD_MEMORY), RUN_PODS)])
-    await _run_pods(bench, [(_build_pod("ordinary-2", SMALL_POD_MEMORY), READ_ALL_PODS)])
+    await _run_first_of_eight_pods(bench, "ordinary-1", memory)
+    await _run_pods(bench, [(build_pod("ordinary-2", memory), READ_ALL_PODS)])
     for name in ("ordinary-1", "ordinary-2"):
         await bench.api.delete(f"pod/{name}", grace_period=0)
     # The second pod's status has made the list longer. If that has crashed the script, no unusual pod must be blamed.
     remedy = f"{READ_ALL_PODS}; also carry on when a pod vanishes from it"
-    await _run_pods(bench, [(_build_pod("ordinary-3", SMALL_POD_MEMORY), remedy)])
+    await _run_pods(bench, [(build_pod("ordinary-3", memory), remedy)])
     await bench.api.delete("pod/ordinary-3", grace_period=0)
 
 
-async def _replace_pod(bench: Bench, name: str) -> None:
+async def _replace_pod(bench: Bench, name: str, memory: int) -> None:
     """Replace a pod so quickly that a script which polls never misses its name, and expect the new one to run."""
-    replacement = _build_pod(name, SMALL_POD_MEMORY)
+    replacement = build_pod(name, memory)
     replacement["spec"]["nodeName"] = bench.name  # The scheduler might wait for the memory of the old pod.
     await bench.api.delete(f"pod/{name}", grace_period=0)
     await bench.api.create(replacement)
     await bench.poll(lambda: not (pod := bench.find_pod(name)) or _is_running_and_ready(pod), bench.timeout / 2)
     if not bench.find_pod(name):  # A script that watches may have deleted it, to finish the deletion of the old one.
         # That deletion causes another event, and so another DELETE. Run one more pod, to let the script get past both.
-        interim = _build_pod("interim", SMALL_POD_MEMORY)
+        interim = build_pod("interim", memory)
         interim["spec"]["nodeName"] = bench.name
         await _run_pods(bench, [(interim, RUN_PODS)])
         await bench.api.delete("pod/interim", grace_period=0)
@@ -478,6 +529,14 @@ def _has_ready_container(pod: JsonObject) -> bool:
     return bool(pod) and reports_first_container_ready(pod)
 
 
+def _has_crashed(pod: JsonObject) -> bool:
+    """Return whether a container has ended with an error, as one does whose module cannot start."""
+    statuses = get_nested(pod, "status.containerStatuses") or ()
+    return any(
+        get_nested(each, f"{state}.terminated.exitCode") for each in statuses for state in ("state", "lastState")
+    )
+
+
 async def _expect_ready_pod(bench: Bench, remedy: str, name: str = "", namespace: str = "default") -> None:
     find_pod = partial(bench.find_pod, name, namespace)
     if not await bench.expect("the pod is Running and Ready", lambda: _is_running_and_ready(find_pod())):
@@ -492,9 +551,7 @@ def _explain_pod(bench: Bench, pod: JsonObject, remedy: str) -> CheckError:
     phase = get_nested(pod, "status.phase")
     if not pod["spec"].get("nodeName"):
         reason = find_condition(pod, "PodScheduled").get("message", phase)
-        remedy = "keep the node schedulable, with at least 32Ki in status.allocatable.memory while it has no pods"
-        seen = f"{subject} was not scheduled ({reason})"
-        return CheckError(seen, remedy if is_node_ready(bench.node) else f"{RENEW_LEASE}, and {REPORT_READY}")
+        return CheckError(f"{subject} was not scheduled ({reason})", _choose_scheduling_remedy(bench))
     readiness = "Ready" if is_condition_true(pod, "Ready") else "not Ready"
     return (
         explain_misplaced_status(bench, pod)
@@ -503,6 +560,17 @@ def _explain_pod(bench: Bench, pod: JsonObject, remedy: str) -> CheckError:
         or _explain_spelling(f"the Ready condition of {subject}", find_condition(pod, "Ready").get("status"), "True")
         or CheckError(f"{subject} is {phase} and {readiness}", _add_list_remedy(bench, remedy))
     )
+
+
+def _choose_scheduling_remedy(bench: Bench) -> str:
+    if not is_node_ready(bench.node):
+        return f"{RENEW_LEASE}, and {REPORT_READY}"
+    if bench.firmware.has_constant_memory and read_allocatable(bench.node) < read_allocatable(bench.idle_node):
+        return (
+            "keep status.allocatable.memory constant, because this firmware's scheduler subtracts the pods itself, and "
+            f"report the free memory in the annotation {MEMORY_FREE_ANNOTATION}"
+        )
+    return "keep the node schedulable, with at least 32Ki in status.allocatable.memory while it has no pods"
 
 
 def _explain_spelling(subject: str, actual: str | None, *choices: str) -> CheckError | None:

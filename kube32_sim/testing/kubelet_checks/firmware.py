@@ -18,6 +18,7 @@ from kube32_sim.testing.kubelet_checks.bench import WRITE_METHODS, Bench, CheckE
 from kube32_sim.testing.kubelet_checks.evidence import explain_rejected_write
 
 IMAGE_BYTES = MAX_RANGE_BYTES + 1000  # More than one range, and the last one is short for any usual length.
+IMAGE_MAGIC = b"\xe9"
 TRIAL_SECONDS = 30  # how long kube32's kubelet runs a new image before it confirms that
 
 
@@ -36,7 +37,7 @@ async def check_firmware(bench: Bench) -> None:
 
     # A poll could miss a report that the script soon replaces.
     bench.cluster.registry.add_post_write_hook(NODES, record_running_image)
-    intact = _build_image("damaged")
+    intact = _build_image(bench, "damaged")
     served = intact[:-1] + bytes([intact[-1] ^ 1])
     damaged = await _roll_out(bench, intact, served=served)
     # A script may report the digest that it was assigned, or that of the bytes that it has booted.
@@ -48,7 +49,7 @@ async def check_firmware(bench: Bench) -> None:
     await _wait_for_verdict(bench, damaged, is_installed)
     if not is_installed():
         await bench.api.delete("firmwarerollout/check")
-        good = _build_image("good")
+        good = _build_image(bench, "good")
         await _expect_update(bench, await _roll_out(bench, good, served=good), is_installed)
     if is_installed():
         _require_whole_download(bench, damaged, "reported that it runs")
@@ -60,10 +61,14 @@ async def check_firmware(bench: Bench) -> None:
         )
 
 
-def _build_image(version: str) -> bytes:
-    header = f"kube32-version:{version}\0".encode()
+def _build_image(bench: Bench, version: str) -> bytes:
+    """Return an image that begins and ends as ESP-IDF's do, with a magic byte and the SHA-256 of all before it."""
+    header = IMAGE_MAGIC + f"kube32-version:{version}\0".encode()
+    # A kubelet that keeps its firmware may still run the image of an earlier check, and would not download that again.
+    seed = header + str(_get_annotation(bench, kube32.FIRMWARE_SHA256)).encode()
     # Like a real image, this is not text, and no two ranges are alike.
-    return header + shake_128(header).digest(IMAGE_BYTES - len(header))
+    content = header + shake_128(seed).digest(IMAGE_BYTES - len(header) - sha256().digest_size)
+    return content + sha256(content).digest()
 
 
 async def _roll_out(bench: Bench, image: bytes, *, served: bytes) -> str:
@@ -107,7 +112,12 @@ async def _expect_update(bench: Bench, digest: str, is_futile: Callable[[], bool
         return is_over() or _get_annotation(bench, kube32.FIRMWARE_SHA256) == digest
 
     await _expect_download(bench, digest, is_running)
-    if await bench.expect("the node runs the good image", is_running):
+    has_booted = await bench.expect("the node runs the good image", is_running)
+    if bench.script and bench.exit_code is not None:
+        # A process cannot reboot itself. kube32's host simulator exits instead, and boots the image when it starts.
+        await bench.start_script()
+        has_booted = await bench.expect("after its exit and a new start, the node runs the good image", is_running)
+    if has_booted:
         is_on_trial = _get_annotation(bench, kube32.FIRMWARE_STATE) == "Verifying"
         await bench.expect("the rollout is Complete", is_over, bench.timeout + (TRIAL_SECONDS if is_on_trial else 0))
     if is_futile():
@@ -129,7 +139,8 @@ async def _expect_download(bench: Bench, digest: str, is_over: Callable[[], bool
         return is_over() or _count_downloaded_bytes(bench, digest) > downloaded
 
     while downloaded < IMAGE_BYTES and not is_over():
-        if not await bench.expect(f"the node downloads more of image {digest[:12]}", has_progressed):
+        await bench.expect(f"the node downloads more of image {digest[:12]}", has_progressed)
+        if not has_progressed():  # The wait also ends if the script exits, which it may do after the last range.
             if downloaded:
                 _require_whole_download(bench, digest, "stopped fetching")
             raise _explain_wait(bench, digest)

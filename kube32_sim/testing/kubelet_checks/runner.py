@@ -72,6 +72,7 @@ class CheckRunner:
     timeout: float | None = None
     jobs: int | None = None
     strict: bool = False
+    firmware: str | None = None
     on_finished: Callable[[str], None] = lambda name: None
     _join_failures: dict[str, str] = field(default_factory=dict, init=False)
     _pod_starts: _PodStarts = field(default_factory=_PodStarts, init=False)
@@ -120,7 +121,7 @@ class CheckRunner:
 
     @asynccontextmanager
     async def _open_bench(self) -> AsyncIterator[Bench]:
-        async with _build_cluster(strict=self.strict) as cluster:
+        async with _build_cluster(strict=self.strict, firmware=self.firmware) as cluster:
             with TemporaryDirectory(prefix="kube32-sim-check-", ignore_cleanup_errors=True) as directory:
                 script = Script(self.command, cluster.access, Path(directory))
                 try:
@@ -142,6 +143,7 @@ class BoardRunner:
     port: int
     timeout: float | None = None
     strict: bool = False
+    firmware: str | None = None
     on_finished: Callable[[str], None] = lambda name: None
     notify: Callable[[str], None] = lambda line: None
 
@@ -158,7 +160,8 @@ class BoardRunner:
             if pod_starts.rules_out(name):
                 self.on_finished(name)
                 continue
-            async with _build_cluster(strict=self.strict, host=self.host, port=self.port) as cluster:
+            cluster = _build_cluster(strict=self.strict, firmware=self.firmware, host=self.host, port=self.port)
+            async with cluster:
                 self.port = cluster.port
                 # A board may know this machine by any name, or reach it through a forwarded port.
                 cluster.handler.authenticator.origins.any_host = True

@@ -8,11 +8,13 @@ import subprocess
 import sys
 from contextlib import ExitStack
 from subprocess import PIPE
+from unittest.mock import AsyncMock, Mock
 
 import psutil
 import pytest
 
 from kube32_sim.testing.kubelet_checks.checks import CHECKS
+from kube32_sim.testing.kubelet_checks.runner import BoardRunner, CheckResult
 from tests.support.documents import Page
 from tests.support.servers import CLONE
 from tests.support.waiting import NEVER, WAIT_TIMEOUT, until
@@ -91,6 +93,23 @@ def test_board_passes_checks_in_turn_on_one_address_and_reboot_is_skipped():
         stdout, _ = checker.communicate(timeout=WAIT_TIMEOUT)
     assert stdout.splitlines()[1:] == ["pod         Passed", "endpoints   Passed", "reboot      Skipped"]
     assert checker.returncode == 0
+
+
+@pytest.mark.parametrize(("options", "is_sent"), [([], False), (["--only=pod,firmware"], True)])
+def test_board_gets_the_firmware_check_only_if_that_is_named(run_cli, monkeypatch, options, is_sent):
+    run = AsyncMock(side_effect=lambda names: [CheckResult(name, "Passed") for name in names])
+    monkeypatch.setattr(BoardRunner, "run", run)
+    monkeypatch.setattr("logging.disable", Mock())  # It would silence the log for later tests.
+    result = run_cli("check-kubelet", "--listen=127.0.0.1:0", *options)
+    assert ("firmware" in run.call_args.args[0]) == is_sent
+    assert ("its image cannot boot; pass --only firmware" in result.stdout) != is_sent
+
+
+@pytest.mark.slow
+def test_firmware_option_selects_the_rules_of_the_clusters():
+    result = run_command("--firmware=0.2", "--only=pods", "--", *FLAWED_KUBELET)
+    assert "Skipped   node shelf has no PSRAM and only 32Ki, but eight pods take 167Ki" in result.stdout
+    assert result.returncode == 0
 
 
 @pytest.mark.slow

@@ -5,6 +5,7 @@ import json
 import re
 import sys
 from contextlib import asynccontextmanager, suppress
+from functools import partial
 from http.client import HTTPException
 from types import SimpleNamespace
 from unittest.mock import AsyncMock, Mock
@@ -14,7 +15,7 @@ import pytest
 
 from kube32_sim.cluster.engine import Engine
 from kube32_sim.testing.kubelet_checks.bench import Bench, CheckError, CheckSkippedError
-from kube32_sim.testing.kubelet_checks.checks import CHECKS, join
+from kube32_sim.testing.kubelet_checks.checks import CHECKS, NEED_POD, join
 from kube32_sim.testing.kubelet_checks.evidence import describe_failure
 from kube32_sim.testing.kubelet_checks.runner import BoardRunner, CheckRunner
 from tests.support.documents import Page, blocks
@@ -67,7 +68,7 @@ POLLING_FLAWS = {
     "ignores-image": ("firmware", ["report its digest in kube32.io/firmware-sha256, which is 000000000000"]),
     "never-confirms": ("firmware", ["by setting kube32.io/firmware-state to Confirmed; it is confirmed"]),
     "rejects-image": ("firmware", ["node shelf failed to update"]),
-    "trusts-server": ("firmware", ["that it runs image 2d479ed4f09c after downloading 0 of its 263144 bytes"]),
+    "trusts-server": ("firmware", ["that it runs image c997e7d20630 after downloading 0 of its 263144 bytes"]),
     "trusts-one-range": ("firmware", ["after downloading 262144 of its 263144 bytes; GET"]),
     "waits-after-one-range": ("firmware", ["after downloading 262144 of its 263144 bytes; GET"]),
     "checks-one-range": ("firmware", ["was intact, and the node gave up after downloading 262144 of its 263144 bytes"]),
@@ -91,22 +92,27 @@ async def test_each_check_fails_a_script_that_breaks_its_rule_and_names_the_reme
 
 
 @pytest.mark.slow
-async def test_correct_scripts_pass(tmp_path):
+@pytest.mark.parametrize("firmware", ["baseline", "0.2"])
+async def test_correct_scripts_pass(tmp_path, firmware):
+    build_runner = partial(CheckRunner, timeout=WAIT_TIMEOUT, firmware=firmware)
     python = [*PYTHON, str(CLONE / "examples/esp32_kubelet.py"), "--server={url}", "--name={name}"]
     micropython = [str(MICROPYTHON.path()), "-X", "heapsize=100K", str(CLONE / "examples/micropython_kubelet.py")]
     boards = [sys.executable, str(CLONE / "examples/aiohttp_kubelet/three_boards.py"), "{url}", "{name}"]
     (readme,) = (block for block in blocks(Page("README.md").text, "python") if block.startswith("# kubelet.py"))
     (tmp_path / "kubelet.py").write_text(readme, encoding="utf-8")
     runs = {
-        "python": CheckRunner(python, WAIT_TIMEOUT, strict=True).run(list(CHECKS)),
-        "micropython": CheckRunner([*micropython, "{url}", "{name}"], WAIT_TIMEOUT, strict=True).run(list(CHECKS)),
-        "aiohttp": CheckRunner(boards, WAIT_TIMEOUT, strict=True).run(list(CHECKS)),
-        "another style": CheckRunner(FLAWED_KUBELET, WAIT_TIMEOUT).run(list(CHECKS)),
-        "readme": CheckRunner([*PYTHON, str(tmp_path / "kubelet.py"), "{url}"], WAIT_TIMEOUT).run(["lease"]),
+        "python": build_runner(python, strict=True).run(list(CHECKS)),
+        "micropython": build_runner([*micropython, "{url}", "{name}"], strict=True).run(list(CHECKS)),
+        "aiohttp": build_runner(boards, strict=True).run(list(CHECKS)),
+        "another style": build_runner(FLAWED_KUBELET).run(list(CHECKS)),
+        "readme": build_runner([*PYTHON, str(tmp_path / "kubelet.py"), "{url}"]).run(["lease"]),
     }
+    skipped = {"micropython": {"firmware": "Skipped"}, "aiohttp": {"firmware": "Skipped"}}
+    if firmware == "0.2":
+        skipped["another style"] = {"pods": "Skipped"}  # It has only 32Ki.
     for script, results in zip(runs, await asyncio.gather(*runs.values()), strict=True):
         others = {each.name: each.result for each in results if each.result != "Passed"}
-        assert others == ({"firmware": "Skipped"} if script in ("micropython", "aiohttp") else {}), (script, results)
+        assert others == skipped.get(script, {}), (script, results)
 
 
 async def run_check(name, bench):
@@ -117,8 +123,9 @@ async def run_check(name, bench):
 class SteppedBench(Bench):
     """Takes turns between the flawed kubelet, which runs in this process, and a virtual clock."""
 
-    def __init__(self, cluster, flaw):
+    def __init__(self, cluster, flaw, *, memory=32):
         self.kubelet = Kubelet(cluster.url, flaw)
+        self.kubelet.memory = memory
         script = AsyncMock(exit_code=None, output=b"", start=lambda: asyncio.to_thread(self.kubelet.register))
         super().__init__(cluster, script, timeout=6)
 
@@ -139,9 +146,9 @@ class SteppedBench(Bench):
         return await super().poll(condition, 0)
 
 
-async def run_stepped_check(check, flaw, *, strict=False):
-    async with Engine(nodes=0, clock="virtual", eviction_timeout=15, strict=strict) as cluster:
-        await run_check(check, SteppedBench(cluster, flaw))
+async def run_stepped_check(check, flaw, *, memory=32, **options):
+    async with Engine(nodes=0, clock="virtual", eviction_timeout=15, **options) as cluster:
+        await run_check(check, SteppedBench(cluster, flaw, memory=memory))
 
 
 @pytest.mark.parametrize("check", dict.fromkeys(check for check, _ in STEPPED_FLAWS.values()))
@@ -154,6 +161,96 @@ async def test_check_that_needs_no_real_process_fails_a_kubelet_with_its_flaw(fl
     check, (remedy, *_) = STEPPED_FLAWS[flaw]
     with pytest.raises(CheckError, match=re.escape(remedy)):
         await run_stepped_check(check, flaw)
+
+
+@pytest.mark.sample(6)
+@pytest.mark.parametrize("flaw", [flaw for flaw, row in STEPPED_FLAWS.items() if row[0] in NEED_POD])
+async def test_flaw_is_also_found_on_a_node_that_gets_larger_pods(flaw):
+    check, (remedy, *_) = STEPPED_FLAWS[flaw]
+    with pytest.raises(CheckError, match=re.escape(remedy)):
+        await run_stepped_check(check, flaw, memory=8192)
+
+
+@pytest.mark.parametrize(
+    ("check", "memory", "requests"),
+    [
+        ("job", 32, {"4Ki"}),
+        ("job", 42, {"9Ki"}),
+        ("pods", 32, {"1Ki", None}),
+        ("pods", 512, {"1Ki", None}),
+        ("pods", 1024, {"9Ki", None}),
+    ],
+)
+async def test_script_gets_only_echo_in_a_size_that_its_node_has_room_for(check, memory, requests):
+    async with Engine(nodes=0, clock="virtual") as cluster:
+        bench = SteppedBench(cluster, "", memory=memory)
+        bench.kubelet.start = Mock(wraps=bench.kubelet.start)
+        await run_check(check, bench)
+    containers = [call.args[1]["spec"]["containers"][0] for call in bench.kubelet.start.call_args_list]
+    assert {each["image"] for each in containers} == {"wasm://embedded/echo"}
+    assert {each["resources"].get("requests", {}).get("memory") for each in containers} == requests
+
+
+def fail_starts(bench, image):
+    """Make the kubelet report that an image's module cannot start, as a board does."""
+    start = bench.kubelet.start
+
+    def start_or_fail(path, pod):
+        if pod["spec"]["containers"][0]["image"] != image:
+            return start(path, pod)
+        container = {"name": "main", "state": {"terminated": {"exitCode": 128, "reason": "StartError"}}}
+        status = {"phase": "Failed", "containerStatuses": [container]}
+        return bench.kubelet.send("PATCH", f"{path}/status", {"status": status})
+
+    bench.kubelet.start = start_or_fail
+
+
+@pytest.mark.parametrize("check", ["job", "memory"])
+async def test_job_is_skipped_if_a_board_without_psram_cannot_start_its_module(check):
+    async with Engine(nodes=0, clock="virtual") as cluster:
+        bench = SteppedBench(cluster, "never-succeeds", memory=80)
+        fail_starts(bench, "wasm://inline/true")
+        with pytest.raises(CheckSkippedError, match="node shelf has no PSRAM, which a board needs for a module"):
+            await run_check(check, bench)
+
+
+async def test_job_fails_if_a_board_with_psram_cannot_start_its_module():
+    async with Engine(nodes=0, clock="virtual") as cluster:
+        bench = SteppedBench(cluster, "never-succeeds", memory=80)
+        fail_starts(bench, "wasm://inline/true")
+        await join(bench)
+        psram = {"status": {"capacity": {"esp32.io/psram": "8Mi"}}}
+        await asyncio.to_thread(bench.kubelet.send, "PATCH", "/api/v1/nodes/shelf/status", psram)
+        with pytest.raises(CheckError, match="is Failed and not Ready"):
+            await CHECKS["job"](bench)
+
+
+@pytest.mark.parametrize(("memory", "outcome"), [(32, CheckError), (80, CheckSkippedError), (8192, CheckError)])
+async def test_crash_skips_eight_pods_only_if_they_had_to_be_smaller_than_the_others(memory, outcome):
+    async with Engine(nodes=0, clock="virtual") as cluster:
+        bench = SteppedBench(cluster, "", memory=memory)
+        fail_starts(bench, "wasm://embedded/echo")
+        with pytest.raises(outcome):
+            await run_check("pods", bench)
+
+
+async def test_eight_pods_are_skipped_if_their_overhead_exceeds_the_node():
+    with pytest.raises(CheckSkippedError, match=r"only 166Ki, but eight pods take 167Ki under --firmware 0\.2"):
+        await run_stepped_check("pods", "", memory=166, firmware="0.2")
+
+
+async def test_eight_pods_pass_on_a_node_that_just_holds_their_overhead():
+    await run_stepped_check("pods", "", memory=167, firmware="0.2")
+
+
+async def test_script_that_subtracts_its_pods_under_newer_firmware_is_told_to_report_constant_memory():
+    async with Engine(nodes=0, clock="virtual", firmware="0.2") as cluster:
+        bench = SteppedBench(cluster, "")
+        await join(bench)
+        report = {"status": {"allocatable": {"memory": "8Ki"}}}
+        await asyncio.to_thread(bench.kubelet.send, "PATCH", "/api/v1/nodes/shelf/status", report)
+        with pytest.raises(CheckError, match=r"was not scheduled .*; keep status\.allocatable\.memory constant"):
+            await CHECKS["pod"](bench)
 
 
 async def test_strict_lease_check_fails_a_kubelet_that_stays_ready_without_renewing_its_lease():
@@ -193,6 +290,36 @@ async def test_firmware_check_fails_a_kubelet_that_reports_the_damaged_image_onl
         bench.kubelet.install = boot_the_previous_download_first
         with pytest.raises(CheckError, match="each download of it was damaged"):
             await run_check("firmware", bench)
+
+
+async def test_firmware_check_passes_a_kubelet_that_still_runs_the_image_of_an_earlier_check():
+    firmware = {"sha256": "0" * 64, "state": "Confirmed"}
+    for _ in range(2):
+        async with Engine(nodes=0, clock="virtual") as cluster:
+            bench = SteppedBench(cluster, "")
+            bench.kubelet.firmware = firmware
+            await run_check("firmware", bench)
+        assert bench.kubelet.firmware["sha256"] != firmware["sha256"]
+        firmware = bench.kubelet.firmware
+
+
+async def test_firmware_check_fails_a_kubelet_that_exits_instead_of_booting_each_time():
+    async with Engine(nodes=0, clock="virtual") as cluster:
+        bench = SteppedBench(cluster, "")
+        await join(bench)
+        install = bench.kubelet.install
+
+        def install_and_lose_the_image(target):
+            install(target)
+            if bench.kubelet.firmware["sha256"] == target:
+                bench.kubelet.firmware["sha256"] = "0" * 64
+                bench.script.exit_code = 1
+
+        bench.kubelet.install = install_and_lose_the_image
+        bench.script.start = AsyncMock(side_effect=lambda: setattr(bench.script, "exit_code", None))
+        with pytest.raises(CheckError, match="the rollout still waits for node shelf"):
+            await CHECKS["firmware"](bench)
+    assert bench.script.start.call_count == 1
 
 
 async def test_firmware_check_is_skipped_for_a_kubelet_that_reports_no_firmware():
