@@ -77,6 +77,10 @@ class HostSimulator(Server):
             self.stop()
             raise ChildProcessError(f"{self._program} did not start:\n{log.read_text(errors='replace')}")
 
+    @property
+    def pid(self) -> int:
+        return self._process.pid
+
     def _is_ready(self) -> bool:
         try:
             return self.get("/readyz").code == 200
