@@ -235,6 +235,12 @@ class Kind(Enum):
     EMPTY_DIR_DATA = Definition(
         Severity.OPTIMISTIC, "data in emptyDir volumes", "kubectl drain requires --delete-emptydir-data for {objects}"
     )
+    LOST_POD_DELAY = Definition(
+        Severity.DELAY,
+        "terminating pods on lost boards",
+        "these pods are on lost boards, and go away only when their toleration ends, usually after five minutes: "
+        "{objects}",
+    )
     FENCING_ASSUMED = Definition(
         Severity.OPTIMISTIC,
         "pods that wait for a node's removal",

@@ -3,8 +3,10 @@
 from copy import deepcopy
 from functools import partial
 
+from kube32_controllers.kube32.eviction import compute_eviction_time
+
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.group_resources import AUTOSCALERS, EVENTS, LEASES, PODS, SERVICES
+from kube32_sim.apimachinery.group_resources import AUTOSCALERS, EVENTS, LEASES, NODES, PODS, SERVICES
 from kube32_sim.apimachinery.meta import (
     get_annotations,
     get_conditions,
@@ -15,6 +17,7 @@ from kube32_sim.apimachinery.meta import (
     set_condition,
 )
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.apis.sim.annotations import FOREVER, RUN_SECONDS
 from kube32_sim.apiserver.admission.request import AdmissionRequest
 from kube32_sim.apiserver.admission.webhook.configuration import Webhook
@@ -22,6 +25,7 @@ from kube32_sim.apiserver.admission.webhook.review import build_webhook_failure_
 from kube32_sim.client import PODS as POD_RESOURCE
 from kube32_sim.features.preview.cluster_copy.change_log import find_workload, without_node
 from kube32_sim.features.preview.cluster_copy.injection import UNKNOWN_WEBHOOK, repeat_injection
+from kube32_sim.features.preview.cluster_copy.node_failures import MAX_TOLERATION
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node
 from kube32_sim.features.preview.cluster_copy.running import MAX_FAILED_PODS, ClusterCopy
 from kube32_sim.features.preview.results import Workload
@@ -44,6 +48,7 @@ class StandIns:
         cluster.store.subscribe(self._observe)
         for stored in cluster.scope.list_active(PODS):
             self._prolong_if_interrupted(stored)
+            self._remove_if_lost(stored)
 
     def _answer_webhook(
         self, webhook: Webhook, request: AdmissionRequest, is_mutating: bool
@@ -137,12 +142,33 @@ class StandIns:
             self._replace_if_managed(pod)
         elif stored.deleting:
             self._prolong_if_interrupted(stored)
+            self._remove_if_lost(stored)
         elif is_started and pod["spec"].get("readinessGates"):
             self._cluster.defer("gates", stored.key, partial(self._set_readiness_gates, stored.key))
 
     def _prolong_if_interrupted(self, stored: StoredObject) -> None:
         if stored.deleting and self._cluster.scope.is_overdue_task(stored.get_object()):
             self._cluster.defer("task", stored.key, partial(self._prolong_task, stored.key))
+
+    def _remove_if_lost(self, stored: StoredObject) -> None:
+        """Remove a terminating pod from a board that was already down, as kube32 does once its toleration has ended.
+
+        The copy's node lifecycle controller looks only at the nodes that a question fails.
+        """
+        cluster = self._cluster
+        name = stored.get_field_value("spec.nodeName")
+        if not (stored.deleting and cluster.traits.unbinds_lost_pods and name in cluster.loaded.down_nodes):
+            return
+        node = cluster.store.get(NODES, name)
+        is_lost = node is not None and not is_node_ready(node.get_object())
+        delay = compute_eviction_time(stored.get_object(), 0, keeps_tied_pods=cluster.traits.keeps_tied_pods)
+        if is_lost and delay <= MAX_TOLERATION:
+            cluster.warnings.add(Kind.LOST_POD_DELAY, stored.key)
+            cluster.defer("removal", stored.key, partial(self._remove, stored.uid))
+
+    async def _remove(self, uid: str) -> None:
+        if (stored := self._cluster.store.get_by_uid(uid)) is not None:
+            await self._cluster.store.delete(PODS, stored.key, lambda current: None)
 
     def _wake_autoscalers(self, stored: StoredObject) -> None:
         """Have the idle autoscalers of a changed workload look at it. Real ones poll, but those at rest here do not."""
