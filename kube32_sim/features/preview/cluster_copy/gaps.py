@@ -52,6 +52,7 @@ class LoadedState:
         stuck_pods: UIDs of the pods that were still terminating long after their grace period.
         stopping_pods: The terminating pods that have much of their grace period left. The copy stops them at once.
         failed_pods: The pods in the phase Failed.
+        failing_controllers: UIDs of the controllers whose pods failed in the copy before anything was changed.
         flapping_pods: UIDs of the pods that are ready, but have restarted repeatedly and recently.
         starting_pods: UIDs of the pods that had a node but had not started, and that the copy starts.
         running_tasks: UIDs of the pods that were running and are meant to finish.
@@ -74,6 +75,7 @@ class LoadedState:
     stuck_pods: set[str] = field(default_factory=set)
     stopping_pods: list[JsonObject] = field(default_factory=list)
     failed_pods: list[JsonObject] = field(default_factory=list)
+    failing_controllers: set[str] = field(default_factory=set)
     flapping_pods: set[str] = field(default_factory=set)
     starting_pods: set[str] = field(default_factory=set)
     running_tasks: set[str] = field(default_factory=set)

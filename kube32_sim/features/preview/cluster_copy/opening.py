@@ -34,6 +34,7 @@ async def open_copy(
         StandIns(cluster).start()
         # Schedule pending pods and finish rollouts first, so that they are not attributed to the previewed change.
         await cluster.settle()
+        cluster.loaded.failing_controllers.update(cluster.experiment.failed_pods)
         _report_initial_state(cluster)
         yield cluster
     finally:

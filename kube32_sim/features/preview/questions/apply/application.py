@@ -7,7 +7,7 @@ from typing import NamedTuple
 from kube32_controllers.common.util.pod_control import WorkloadKey
 
 from kube32_sim.apimachinery.group_resources import CRD_KIND, PODS
-from kube32_sim.apimachinery.meta import get_conditions, get_namespaced_name, get_nested
+from kube32_sim.apimachinery.meta import get_conditions, get_controller_of, get_namespaced_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_active
 from kube32_sim.client.manifests import Manifest
@@ -134,7 +134,7 @@ class Application:
         applier = self._applier
         workloads = {identify(obj): manifest for manifest, obj in applier.applied if is_workload(manifest)}
         reporter = PlacementReporter(cluster, workloads, ignored_failures=self._earlier_failed_creates)
-        placements = reporter.list_placements()
+        placements = self._without_repeated_failures(reporter.list_placements(), workloads)
         updated = [item for item in self._existing if item.manifest in workloads.values()]
         outcomes = [_summarize_update(cluster, item, placements) for item in updated]
         fates = classify_pods(cluster)
@@ -168,6 +168,20 @@ class Application:
             implied_failures=() if are_all_placed else controller_errors,
             quota_rejections=applier.quota_rejections,
         )
+
+    def _without_repeated_failures(self, placements: list[Placement], applied: Collection[Workload]) -> list[Placement]:
+        """Leave out the pods with which other workloads go on replacing those that failed even before the change."""
+        failing = self._cluster.loaded.failing_controllers
+        if not failing:
+            return placements
+        affected = {*applied, *_iter_workloads_of_deleted_pods(self._cluster)}
+
+        def is_repeated(placement: Placement) -> bool:
+            controller = get_controller_of(placement.pod.obj) or {}
+            had_failed = controller.get("uid") in failing
+            return had_failed and placement.pod.workload not in affected and not placement.victims
+
+        return [placement for placement in placements if placement.would_run or not is_repeated(placement)]
 
     async def check_further(self, prediction: Prediction) -> Prediction:
         """Add what takes trials of its own: the scripts of the new pods, and replacing those of other workloads."""
