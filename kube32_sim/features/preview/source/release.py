@@ -34,7 +34,7 @@ _RELEASES = {_parse_release(item.version): item for item in FIRMWARES.values() i
 def detect_firmware(state: ClusterState) -> Detection | None:
     """Return the firmware that the best evidence shows, or None if nothing shows a release."""
     if not state.server_profile:
-        detection = _detect_from_server(state.server_release or "") or _detect_from_nodes(state)
+        detection = _detect_real_release(state)
     elif state.firmware is not BASELINE:
         detection = Detection(state.firmware, "the snapshot was saved with that firmware")
     else:
@@ -42,6 +42,15 @@ def detect_firmware(state: ClusterState) -> Detection | None:
     if detection is None and (node := next(filter(list_constant_resources, state.nodes), None)):
         return Detection(RELEASE_0_1, f"node {get_name(node)} has the annotation {MEMORY_FREE_ANNOTATION}")
     return detection
+
+
+def runs_real_release(state: ClusterState) -> bool:
+    """Return whether the state comes from a release of kube32 itself, and not from a simulator of one."""
+    return not state.server_profile and _detect_real_release(state) is not None
+
+
+def _detect_real_release(state: ClusterState) -> Detection | None:
+    return _detect_from_server(state.server_release or "") or _detect_from_nodes(state)
 
 
 def _detect_from_server(version: str) -> Detection | None:

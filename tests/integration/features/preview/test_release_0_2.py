@@ -161,6 +161,80 @@ def test_rollout_that_waits_for_a_quota_finishes(preview_app):
     assert result.exit_code == 0, result.stderr
 
 
+def lose_board(cluster, name="generic-1"):
+    """Cut a board's power, and stop before the tolerations of its pods end."""
+    cluster.advance(10)
+    cluster.fault(name, "stopped")
+    cluster.advance(60)
+
+
+@pytest.mark.parametrize(
+    ("kind", "tolerations", "exit_code"),
+    [("Deployment", [], 0), ("Deployment", [{"operator": "Exists"}], 1), ("StatefulSet", [], 1)],
+)
+def test_rollout_finishes_if_kube32_removes_its_pod_from_a_lost_board(preview_app, kind, tolerations, exit_code):
+    old, new = (workload(kind, 2, cpu="500m", memory=memory, tolerations=tolerations) for memory in ("16Ki", "20Ki"))
+    if kind == "Deployment":
+        new["spec"]["strategy"] = {"type": "Recreate", "rollingUpdate": None}
+    with Cluster(clock="virtual", firmware="0.2", nodes="generic=2") as cluster:
+        cluster.apply(old)
+        lose_board(cluster)
+        result = preview_app(new, "--server", cluster.url)
+    assert result.exit_code == exit_code, result.stderr
+    assert ("go away only when their toleration ends" in result.stderr) == (exit_code == 0)
+
+
+@pytest.mark.parametrize(("kind", "is_moved"), [("Deployment", True), ("StatefulSet", False)])
+def test_pod_on_a_deleted_board_takes_room_elsewhere_unless_it_is_tied(preview_app, tmp_path, kind, is_moved):
+    with Cluster(clock="virtual", firmware="0.2", nodes="generic=1") as cluster:
+        cluster.apply(workload(kind, cpu="1"))
+        cluster.advance(10)
+        kinds = (kind, "ReplicaSet", "ControllerRevision", "Pod")
+        left = [objects.with_kind(each, obj) for each in kinds for obj in cluster.list(each.lower())]
+    other = workload(cpu="1") | {"metadata": {"name": "other"}}
+    state = write_export(tmp_path / "state.json", [board("a"), *left])
+    assert preview_app(other, "--nodes", state).exit_code == int(is_moved)
+
+
+@pytest.mark.parametrize("kind", ["Deployment", "StatefulSet"])
+def test_workload_whose_pods_already_keep_failing_counts_only_if_it_is_applied(preview_app, kind):
+    failing = workload(kind)
+    failing["spec"]["template"]["spec"]["containers"][0]["resources"]["limits"] = {"memory": "1540Ki"}
+    other = workload() | {"metadata": {"name": "other"}}
+    with Cluster(clock="virtual", firmware="0.2", strict=True, nodes="generic=1") as cluster:
+        cluster.apply(failing)
+        cluster.advance(10)
+        assert preview_app(other, "--server", cluster.url).exit_code == 0
+        failing["spec"]["replicas"] = 2
+        assert preview_app(failing, "--server", cluster.url).exit_code == 1
+
+
+def with_empty_dir(manifest):
+    spec = manifest["spec"]["template"]["spec"]
+    spec["volumes"] = [{"name": "scratch", "emptyDir": {}}]
+    spec["containers"][0]["volumeMounts"] = [{"name": "scratch", "mountPath": "/scratch"}]
+    return manifest
+
+
+@pytest.mark.parametrize(
+    ("manifest", "reason"),
+    [
+        (with_empty_dir(workload()), "kube32 mounts only a persistentVolumeClaim"),
+        (
+            objects.manifest("PriorityClass", "high", value=1) | {"apiVersion": "scheduling.k8s.io/v1"},
+            "priorityclasses",
+        ),
+    ],
+)
+def test_what_kube32_refuses_is_a_no_on_real_boards_and_a_warning_on_simulated_ones(
+    failing_preview, preview_app, manifest, reason
+):
+    assert reason in failing_preview(BOARDS, [manifest], output="table")
+    simulated = preview_app(manifest, "--nodes", "generic=1", *RELEASE)
+    assert simulated.exit_code == 0
+    assert "real boards would reject this request" in simulated.stderr
+
+
 def test_stateful_set_does_not_survive_its_board(failing_preview):
     stderr = failing_preview(BOARDS, [workload("StatefulSet")], "--survive", "node")
     assert "off a lost board, so these pods wait for their board: default/web-0" in stderr
@@ -191,6 +265,17 @@ def test_budget_blocks_a_drain(preview_files):
 
 def test_autoscaler_raises_the_replicas_to_its_minimum(preview_files):
     assert len(nodes_of(status_of(preview_files(BOARDS, [workload(), autoscaler(3, 5)])))) == 3
+
+
+@pytest.mark.parametrize(("cpu", "pods"), [("1", 4), ("10m", 1)])
+def test_autoscaler_shrinks_a_workload_only_if_all_its_pods_have_readings(preview_files, cpu, pods):
+    deployment = workload(replicas=4, cpu=cpu)  # With a whole CPU each, two pods stay Pending.
+    deployment["spec"]["template"]["metadata"]["annotations"] = {"sim.kube32.io/cpu-usage": "1m"}
+    scaler = autoscaler(1, 4)
+    target = {"type": "AverageValue", "averageValue": "100m"}
+    scaler["spec"]["metrics"] = [{"type": "Resource", "resource": {"name": "cpu", "target": target}}]
+    scaler["spec"]["behavior"] = {"scaleDown": {"stabilizationWindowSeconds": 0}}
+    assert len(nodes_of(status_of(preview_files(BOARDS, [deployment, scaler])))) == pods
 
 
 def test_no_new_board_helps_a_pod_whose_claim_is_on_a_cordoned_one(run_cli):
@@ -225,10 +310,12 @@ def test_new_boards_lack_the_module_that_their_models_lack(failing_preview):
     assert "lack embedded image webhook" in stderr
 
 
-def test_replication_controller_gets_no_pods(failing_preview):
+def test_replication_controller_gets_no_pods(preview_app):
     manifest = workload("ReplicationController") | {"apiVersion": "v1"}
     manifest["spec"]["selector"] = {"app": "web"}
-    assert "the pods of ReplicationController/web would not be created" in failing_preview(BOARDS, [manifest])
+    result = preview_app(manifest, "--nodes", "generic=1", *RELEASE)
+    assert result.exit_code == 1
+    assert "the pods of ReplicationController/web would not be created" in result.stderr
 
 
 SPREAD = {"maxSkew": 1, "topologyKey": "rack", "whenUnsatisfiable": "DoNotSchedule", "labelSelector": {}}

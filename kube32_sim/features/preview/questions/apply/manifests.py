@@ -31,6 +31,7 @@ from kube32_sim.features.preview.results import PreviewError, Workload
 from kube32_sim.features.preview.source.decoding import decode_strictly, describe_unknown_kind, strip_server_fields
 from kube32_sim.features.preview.source.described_nodes import complete_node, index_node_types
 from kube32_sim.features.preview.source.kinds import WORKLOAD_KINDS, get_kind_key, is_custom_group
+from kube32_sim.features.preview.source.release import runs_real_release
 from kube32_sim.features.preview.warnings import Kind
 from kube32_sim.features.strict.ignored_fields import WarningRules
 from kube32_sim.features.strict.served import get_served_api
@@ -127,10 +128,13 @@ class Applier:
     def __init__(self, cluster: ClusterCopy) -> None:
         self._cluster = cluster
         self._received_warnings: list[str] = []
+        # A real server refuses what it lacks, even without `--strict`. Another scheduler implies a simulator.
+        is_real = cluster.profile.scheduler == "kube32" and runs_real_release(cluster.state)
+        self._has_board_api = cluster.is_strict or is_real
         self._client = cluster.client.with_identity(
             "kubectl-client-side-apply",
             ADMIN,
-            strict=cluster.is_strict,
+            strict=self._has_board_api,
             warn=lambda resource_type, name, texts: self._received_warnings.extend(texts),
         )
         self.applied: list[tuple[Manifest, JsonObject]] = []
@@ -209,7 +213,7 @@ class Applier:
 
     async def _apply(self, manifest: Manifest) -> None:
         resource_type = self.find_type(manifest)
-        if resource_type is None and self._cluster.is_strict and is_custom_group(manifest.group):
+        if resource_type is None and self._has_board_api and is_custom_group(manifest.group):
             raise PreviewError(f"{manifest.display_name}: kube32 does not serve the API group {manifest.group}")
         api_service = self._cluster.store.get(API_SERVICES, f"{manifest.version}.{manifest.group}")
         if resource_type is None and api_service is not None and get_nested(api_service.get_object(), "spec.service"):
@@ -230,7 +234,7 @@ class Applier:
         cluster = self._cluster
         verb = "create" if self.find_existing(manifest) is None else "patch"
         served = get_served_api(cluster.state.firmware)
-        if cluster.is_strict and (error := served.check_write(verb, resource_type, manifest.obj)):
+        if self._has_board_api and (error := served.check_write(verb, resource_type, manifest.obj)):
             raise error
         if deprecation := get_deprecation_warning(resource_type):
             self._received_warnings.append(deprecation)
