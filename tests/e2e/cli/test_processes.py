@@ -9,10 +9,12 @@ from pathlib import Path
 
 import pytest
 
+from kube32_sim import Cluster
 from kube32_sim.apis.core.node_state import is_node_ready
 from tests.support import objects
 from tests.support.http import Http
 from tests.support.ports import reserve_port
+from tests.support.release_app import APP, wait_for_app
 from tests.support.servers import run_python, running_server, start_command
 from tests.support.waiting import WAIT_TIMEOUT, until
 
@@ -169,6 +171,22 @@ def test_kubelet_runs_its_own_firmware_and_names_that_of_the_server(tmp_path: Pa
         until(lambda: ready_nodes(http) == {"a"}, "the board is Ready")
         assert http.get("/api/v1/nodes/a")["status"]["allocatable"]["pods"] == "64"
     assert "to match the server, use --firmware baseline" in (tmp_path / "kubelet.log").read_text()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("strict", [False, True])
+def test_kubelets_of_release_0_2_run_and_replace_its_workloads(tmp_path: Path, strict: bool) -> None:
+    with Cluster(firmware="0.2", strict=strict, nodes=0) as cluster:
+        options = ("--name", "board", "--count", "2", "--firmware", "0.2", "--server", cluster.url)
+        with running_kubelets(tmp_path, *options):
+            until(lambda: len(cluster.list("nodes")) == 2, "the boards have registered")
+            cluster.apply(APP)
+            wait_for_app(cluster)
+            uid = cluster.get("pod/db-1")["metadata"]["uid"]
+            cluster.delete("pod/db-1")
+            until(lambda: uid not in [pod["metadata"]["uid"] for pod in cluster.list("pods")], "the pod is gone")
+            cluster.wait_for("pod/db-1", "condition=Ready")
+    assert "to match the server" not in (tmp_path / "kubelet.log").read_text()
 
 
 @pytest.mark.slow

@@ -9,7 +9,9 @@ from kube32_sim.options import OptionError
 from kube32_sim.storage.interface import StoreError
 from tests.support import objects
 
-conflicts = pytest.mark.parametrize(("saved", "other"), [("0.1", "baseline"), (None, "0.1")])
+conflicts = pytest.mark.parametrize(
+    ("saved", "other"), [("0.1", "baseline"), (None, "0.1"), ("0.2", "0.1"), (None, "0.2")]
+)
 
 
 async def read_worker_memory(cluster):
