@@ -4,7 +4,7 @@ kind: Deployment
 metadata:
   name: lamps
 spec:
-  replicas: 58
+  replicas: 30
   selector:
     matchLabels: { app: lamps }
   template:

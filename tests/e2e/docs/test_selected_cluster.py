@@ -60,7 +60,7 @@ def find_in_example(text: str) -> list[str]:
 def test_pages_select_the_simulator_first() -> None:
     found = {path.relative_to(CLONE).as_posix(): find_in_page(Page(path).text) for path in DOCUMENTS}
     # This page says to run its one command against the real cluster.
-    (for_real_cluster,) = found.pop("docs/reference/profiles.md")
+    (for_real_cluster,) = found.pop("docs/how-to/real-boards.md")
     assert for_real_cluster.startswith("kubectl get nodes ")
     assert {page: lines for page, lines in found.items() if lines} == {}, f"first tell the reader to run `{EXPORT}`"
 
