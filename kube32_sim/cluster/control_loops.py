@@ -113,6 +113,7 @@ class ControlLoops:
             authority=state.credentials.authority,
             authorizer=api.registry.authorizer,
             cluster_metrics=api.metrics,
+            resource_metrics=api.registry.metrics,
             find_local_lease=kubelets.find_lease,
             external_heartbeats=simulation.external_kubelets,
             get_api_outage_time=simulation.faults.get_last_outage_time,

@@ -15,6 +15,7 @@ from kube32_sim.apimachinery.output.terminal import suggest
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.types import GroupResource
 from kube32_sim.apis.core.service_account_tokens import SigningKey
+from kube32_sim.apiserver.registry.resource_metrics import ResourceMetrics
 from kube32_sim.client.runtime.controller import Controller
 from kube32_sim.options import OptionError, ServeOptions, Traits
 from kube32_sim.storage.interface import Store
@@ -35,6 +36,7 @@ class ControllerContext:
         ca: The API server's CA certificate in PEM format, or "" without TLS.
         authority: The CA whose client certificates the API server accepts, if any.
         real_now: Returns real Unix time, whatever the cluster's clock says.
+        resource_metrics: The readings that kubelets have uploaded, or None if the server accepts none.
     """
 
     options: ServeOptions
@@ -50,6 +52,7 @@ class ControllerContext:
     authority: CertificateAuthority | None
     authorizer: Authorizer
     real_now: Callable[[], float]
+    resource_metrics: ResourceMetrics | None
 
     @property
     def has_board_scheduler(self) -> bool:

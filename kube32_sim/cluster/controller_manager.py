@@ -22,6 +22,7 @@ from kube32_sim.apimachinery.users import User, build_service_account_user
 from kube32_sim.apimachinery.util.metrics import ClusterMetrics, ControllerMetrics, SchedulingMetrics
 from kube32_sim.apis.core.service_account_tokens import SigningKey
 from kube32_sim.apiserver.loopback import LocalClient
+from kube32_sim.apiserver.registry.resource_metrics import ResourceMetrics
 from kube32_sim.client.runtime.apply import EventSink
 from kube32_sim.client.runtime.controller import Controller, Create, Emit
 from kube32_sim.client.runtime.lister import StoreLister
@@ -60,6 +61,7 @@ def create_scheduler(options: ServeOptions, profile: Profile, store: Store) -> S
     scheduler = build_scheduler(algorithm, options.reconcile_interval)
     scheduler.writes_sparse_status = profile.kubelet.writes_sparse_status
     scheduler.keeps_tied_pods = profile.traits.keeps_tied_pods
+    scheduler.reruns_finished_pods = profile.traits.reruns_finished_pods
     scheduler.follow(store)
     return scheduler
 
@@ -142,6 +144,7 @@ class ControllerManager:
         authority: CertificateAuthority | None = None,
         authorizer: Authorizer = ALWAYS_ALLOW,
         cluster_metrics: ClusterMetrics | None = None,
+        resource_metrics: ResourceMetrics | None = None,
         find_local_lease: Callable[[str], LocalLease | None] = find_no_lease,
         external_heartbeats: ExternalHeartbeats | None = None,
         get_api_outage_time: Callable[[], float] = lambda: -inf,
@@ -164,6 +167,7 @@ class ControllerManager:
             authority=authority,
             authorizer=authorizer,
             real_now=RealClock().now,
+            resource_metrics=resource_metrics if profile.api.lenient else None,
         )
         self._lister = StoreLister(store)
         self._client = client

@@ -220,7 +220,11 @@ def _create_autoscaler(context: ControllerContext) -> Controller:
 
     create_reader = partial(create_usage_reader, firmware=get_firmware(context.options.firmware))
     return AutoscalerController(
-        context.table, create_reader, is_reporting_usage, rules=context.options.traits.workloads
+        context.table,
+        create_reader,
+        is_reporting_usage,
+        read_uploaded_usage=context.resource_metrics.read_uploaded_usage if context.resource_metrics else None,
+        rules=context.options.traits.workloads,
     )
 
 
@@ -420,7 +424,9 @@ CONTROLLERS = (
     ),
     ControllerDescriptor(
         name="resourcequota",
-        create=lambda context: ResourceQuotaController(context.store, context.table),
+        create=lambda context: ResourceQuotaController(
+            context.store, context.table, counts_units=get_firmware(context.options.firmware).api.has_quotas
+        ),
         aliases=("resourcequota-controller",),
         service_account="resourcequota-controller",
         enabled=Enabled.WITH_ANY_OTHER,

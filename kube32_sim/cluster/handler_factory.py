@@ -183,6 +183,7 @@ def _list_inner_middleware(
         simulation.runtime,
         address,
         has_kube32_workloads=profile.has_controllers and not profile.traits.has_upstream_workloads,
+        checks_helm_services=profile.traits.has_firmware and profile.traits.has_upstream_workloads,
         pod_stop_latency=profile.kubelet.pod_stop_latency,
     )
     return [*middleware, hints.wrap, partial(wrap_with_summaries, api.registry, profile.firmware)]

@@ -80,6 +80,7 @@ class PreviewControlPlane:
         )
         self.scheduler = build_scheduler(spec.algorithm)
         self.scheduler.keeps_tied_pods = self._profile.traits.keeps_tied_pods
+        self.scheduler.reruns_finished_pods = self._profile.traits.reruns_finished_pods
         api = build_in_process_api(
             self._options,
             self._profile,

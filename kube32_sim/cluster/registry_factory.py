@@ -105,7 +105,14 @@ def build_registry(
         webhook_client=None if instead_of_webhooks else webhook_client,
         pod_binding=pod_binding,
         computed=(
-            ComputedEndpoints(store, broadcasters, clock, ids, uses_pod_port=uses_pod_port)
+            ComputedEndpoints(
+                store,
+                broadcasters,
+                clock,
+                ids,
+                uses_pod_port=uses_pod_port,
+                omits_portless_pods=profile.firmware.api.omits_portless_pods,
+            )
             if profile.traits.computes_endpoints
             else None
         ),
@@ -135,7 +142,9 @@ def _select_write_rules(profile: Profile, *, has_scheduler: bool, binds_on_creat
         cascade_by_default=profile.api.cascade_by_default,
         drops_misplaced_status=profile.firmware.api.guards_kubelet_requests,
         force_status_writes=binds_on_creation,
+        ignores_repeated_deletions=profile.firmware.api.ignores_repeated_deletions,
         moves_evicted_pods=profile.api.kube32_group and has_scheduler,
+        replaces_node_leases=not profile.firmware.api.checks_versions,
         requeues_victims=profile.scheduler == "kestrel",
     )
     if not profile.api.strict:
@@ -246,6 +255,7 @@ def build_admission_config(options: ServeOptions) -> AdmissionConfig:
         plugins=profile.admission_plugins,
         board_annotations=profile.api.board_annotations,
         sets_overhead=profile.firmware.sets_overhead,
+        counts_board_hardware=profile.firmware.api.has_quotas,
         prefers_nodes=scheduling.honors_constraints and profile.scheduler == KUBE32.scheduler,
         binds_local_claims=scheduling.binds_local_claims and has_board_scheduler,
         require_namespace=not profile.api.strict or profile.firmware.api.has_namespace_lifecycle,

@@ -17,6 +17,7 @@ class BoardApi:
         decodes_pod_protobuf: Pods, DaemonSets, Evictions and Scales can be sent in protobuf.
         checks_versions: A write with a stale resourceVersion gets a conflict, so a Lease can be a lock.
         honors_finalizers: An object stays until its finalizers are gone.
+        ignores_repeated_deletions: A second graceful DELETE leaves a terminating pod, instead of removing it.
         tracks_selections: A watch reports an object that enters or leaves its selection as ADDED or DELETED.
         completes_updates: A PUT takes the kind and namespace from its path, and one of a status changes nothing else.
         reads_eviction_options: The `deleteOptions` of an Eviction count, such as `dryRun`.
@@ -24,6 +25,7 @@ class BoardApi:
         refuses_unsupported_fields: Many fields that it cannot honor get a 422, instead of being ignored.
         refuses_second_rollout: A new FirmwareRollout gets a conflict while another is in progress, and not later.
         guards_kubelet_requests: A kubelet can name its node in a request, and can ask for a smaller response.
+        omits_portless_pods: Endpoints leave out a pod that has none of their Service's named target ports.
         sets_host_names: A module finds `spec.hostname` in HOSTNAME, and can call one pod of a headless Service.
         has_display_functions: A module can import the host functions that 0.1.0 lacks, most of which draw.
     """
@@ -37,6 +39,7 @@ class BoardApi:
     decodes_pod_protobuf: bool = False
     checks_versions: bool = False
     honors_finalizers: bool = False
+    ignores_repeated_deletions: bool = False
     tracks_selections: bool = False
     completes_updates: bool = False
     reads_eviction_options: bool = False
@@ -44,6 +47,7 @@ class BoardApi:
     refuses_unsupported_fields: bool = False
     refuses_second_rollout: bool = False
     guards_kubelet_requests: bool = False
+    omits_portless_pods: bool = False
     sets_host_names: bool = False
     has_display_functions: bool = False
 
@@ -58,6 +62,7 @@ RELEASE_0_2_API = BoardApi(
     decodes_pod_protobuf=True,
     checks_versions=True,
     honors_finalizers=True,
+    ignores_repeated_deletions=True,
     tracks_selections=True,
     completes_updates=True,
     reads_eviction_options=True,
@@ -65,6 +70,7 @@ RELEASE_0_2_API = BoardApi(
     refuses_unsupported_fields=True,
     refuses_second_rollout=True,
     guards_kubelet_requests=True,
+    omits_portless_pods=True,
     sets_host_names=True,
     has_display_functions=True,
 )

@@ -20,6 +20,7 @@ class Traits:
         unbinds_lost_pods: The pods of a lost node return to Pending and keep their UIDs, instead of being deleted.
         keeps_tied_pods: The pod of a StatefulSet or DaemonSet stays on a lost or deleted node, until its kubelet has
             stopped it or a user forces its deletion.
+        reruns_finished_pods: A finished pod whose node is deleted returns to Pending, and runs again elsewhere.
         marks_lost_pods_not_ready: The pods of a lost node stop being ready, long before they are evicted.
         fails_held_lost_pods: A deleted pod that a finalizer holds on a lost node becomes Failed, and is replaced.
         limits_zone_evictions: Evictions slow down or stop in a zone in which many nodes have failed.
@@ -35,6 +36,7 @@ class Traits:
     times_nodes_by_lease: bool
     unbinds_lost_pods: bool
     keeps_tied_pods: bool
+    reruns_finished_pods: bool
     marks_lost_pods_not_ready: bool
     fails_held_lost_pods: bool
     limits_zone_evictions: bool
@@ -50,6 +52,7 @@ KUBERNETES_TRAITS = Traits(
     times_nodes_by_lease=False,
     unbinds_lost_pods=False,
     keeps_tied_pods=False,
+    reruns_finished_pods=False,
     marks_lost_pods_not_ready=True,
     fails_held_lost_pods=False,
     limits_zone_evictions=True,
@@ -65,6 +68,7 @@ KUBE32_TRAITS = Traits(
     times_nodes_by_lease=True,
     unbinds_lost_pods=True,
     keeps_tied_pods=False,
+    reruns_finished_pods=True,
     marks_lost_pods_not_ready=False,
     fails_held_lost_pods=False,
     limits_zone_evictions=False,

@@ -14,16 +14,21 @@ class WorkloadRules:
         deletes_finished_replicas: A ReplicaSet deletes a finished pod when it replaces it, after a backoff.
         removes_newest_pods_first: Among equally healthy pods, a Deployment deletes the newest, wherever they run. A
             standalone ReplicaSet takes each from the node that still has the most.
-        adds_deployment_as_owner: A Deployment's pod names the Deployment as a second owner, after its ReplicaSet.
+        adds_deployment_as_owner: A Deployment's pod names the Deployment as a second owner, after its ReplicaSet. It
+            stays theirs even if its labels change.
         replaces_unready_outdated_pods: A StatefulSet does not wait for an outdated pod to become ready, so an undo
-            repairs a stuck rollout.
+            repairs a stuck rollout. A Deployment replaces such a pod even while its new pods are unavailable too.
+        counts_unavailable_by_replicas: A Deployment's `unavailableReplicas` is what it lacks of `replicas`, whatever
+            the sizes of its ReplicaSets are.
         pins_daemons_by_hostname: A DaemonSet pins each pod by a `nodeSelector` instead of by node affinity.
-        counts_only_bound_daemons: A DaemonSet's status does not count a pending pod as scheduled or updated.
+        counts_only_bound_daemons: A DaemonSet's status counts neither a pending pod nor a terminating one.
         forgives_deleted_job_pods: A Job's pod that is deleted before it finishes is no failure, and is replaced only
             once it is gone.
         announces_job_success: A Job gets the condition SuccessCriteriaMet before Complete.
         shrinks_without_all_readings: An autoscaler assumes a usage for a pod without a reading, and can still scale
             down.
+        scales_by_ready_pods: An autoscaler uses the reading of every ready pod and of no other, instead of ignoring
+            CPU while a pod starts.
     """
 
     counts_terminating_pods: bool = False
@@ -32,11 +37,13 @@ class WorkloadRules:
     removes_newest_pods_first: bool = False
     adds_deployment_as_owner: bool = False
     replaces_unready_outdated_pods: bool = False
+    counts_unavailable_by_replicas: bool = False
     pins_daemons_by_hostname: bool = False
     counts_only_bound_daemons: bool = False
     forgives_deleted_job_pods: bool = False
     announces_job_success: bool = True
     shrinks_without_all_readings: bool = True
+    scales_by_ready_pods: bool = False
 
 
 UPSTREAM_WORKLOADS = WorkloadRules()

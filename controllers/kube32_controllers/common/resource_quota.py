@@ -61,7 +61,7 @@ def reconcile_quota(
     return ReconcileResult((update,), requeue_at)
 
 
-def _needs_recount(quota: JsonObject, event: Event, recount_time: float) -> bool:
+def _needs_recount(quota: JsonObject, event: Event, recount_time: float, *, counts_units: bool) -> bool:
     """Return whether a store event changes the quota's usage before `recount_time`, when it is recounted anyway."""
     group_resource = event.stored.group_resource
     names = group_limits_by_resource(quota).get(group_resource)
@@ -72,7 +72,7 @@ def _needs_recount(quota: JsonObject, event: Event, recount_time: float) -> bool
         if stored is None:
             return {}, recount_time
         obj = stored.get_object()
-        amounts = compute_scoped_usage(quota["spec"], names, group_resource, obj)
+        amounts = compute_scoped_usage(quota["spec"], names, group_resource, obj, counts_units=counts_units)
         # Ignore later expiries, or each pod that starts to terminate would cause a recount of its whole namespace.
         return amounts, min(compute_usage_expiry(group_resource, obj), recount_time)
 
@@ -81,9 +81,13 @@ def _needs_recount(quota: JsonObject, event: Event, recount_time: float) -> bool
 
 
 class ResourceQuotaController(AllResourcesController):
-    """Keeps `status.hard` and `status.used` of each ResourceQuota up to date."""
+    """Keeps `status.hard` and `status.used` of each ResourceQuota up to date.
 
-    def __init__(self, store: Store, table: ResourceTable) -> None:
+    `compute_object_usage` explains `counts_units`.
+    """
+
+    def __init__(self, store: Store, table: ResourceTable, *, counts_units: bool = False) -> None:
+        self._counts_units = counts_units
         self._table = table
         self._quotas: dict[str, dict[str, JsonObject]] = {}  # by namespace and name
         self._recount_times: dict[str, float] = {}  # by key: when the next terminating pod stops counting
@@ -100,7 +104,7 @@ class ResourceQuotaController(AllResourcesController):
                 yield self._cache_quota(stored)
         for name, quota in self._quotas.get(stored.namespace, {}).items():
             key = f"{stored.namespace}/{name}"
-            if _needs_recount(quota, event, self._recount_times.get(key, inf)):
+            if _needs_recount(quota, event, self._recount_times.get(key, inf), counts_units=self._counts_units):
                 yield key
 
     def _cache_quota(self, stored: StoredObject) -> str:
@@ -117,7 +121,8 @@ class ResourceQuotaController(AllResourcesController):
     def prepare(self, key: str, lister: Lister) -> Iterator[object]:
         if (quota := lister.get_by_key(QUOTAS, key)) is not None:
             for group_resource, objects in self._list_counted_objects(quota, lister).items():
-                yield from prefetch_summaries(objects, get_usage_summarizer(group_resource))
+                summarize_usage = get_usage_summarizer(group_resource, counts_units=self._counts_units)
+                yield from prefetch_summaries(objects, summarize_usage)
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         quota = lister.get_by_key(QUOTAS, key)
@@ -125,7 +130,7 @@ class ResourceQuotaController(AllResourcesController):
             return ReconcileResult()
         usages = {}
         for group_resource, objects in self._list_counted_objects(quota, lister).items():
-            summarize_usage = get_usage_summarizer(group_resource)
+            summarize_usage = get_usage_summarizer(group_resource, counts_units=self._counts_units)
             usages[group_resource] = [obj.summarize(summarize_usage) for obj in objects]
         result = reconcile_quota(quota, usages, now)
         self._recount_times[key] = result.requeue_at or inf

@@ -163,6 +163,7 @@ class Scheduler(SweepingController):
         preemptions: The history of each pending pod that has preempted others, by its UID.
         writes_sparse_status: The condition of an unschedulable pod has only the fields that kube32 writes.
         keeps_tied_pods: See `Traits`.
+        reruns_finished_pods: See `Traits`.
     """
 
     watches: tuple[Resource, ...] = (PODS, NODES)
@@ -179,6 +180,7 @@ class Scheduler(SweepingController):
         self.preemptions: dict[str, PreemptionHistory] = {}
         self.writes_sparse_status = False
         self.keeps_tied_pods = False
+        self.reruns_finished_pods = True
         self._interval = interval
         self._is_held_back: Callable[[JsonObject], bool] = lambda pod: False
         self._attempt_counts: dict[Attempt, int] = {}

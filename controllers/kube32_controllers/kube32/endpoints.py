@@ -98,7 +98,8 @@ class ComputedEndpoints:
     not read the others.
 
     The kubelet of a release of kube32 serves all its pods on one port, so they are listed with that. With
-    `uses_pod_port`, so are the pods of every node that reports such a port.
+    `uses_pod_port`, so are the pods of every node that reports such a port. With `omits_portless_pods`, a pod that
+    has none of a Service's named target ports is left out, instead of being listed without ports.
     """
 
     group_resources = frozenset(COMPUTED_RESOURCES)
@@ -111,7 +112,9 @@ class ComputedEndpoints:
         ids: IdGenerator,
         *,
         uses_pod_port: bool = False,
+        omits_portless_pods: bool = False,
     ) -> None:
+        self._omits_portless_pods = omits_portless_pods
         self._read_pod_port = _get_pod_port if uses_pod_port else _get_pod_port_of_release
         self._store = store
         self._broadcasters = tuple(broadcasters)
@@ -184,6 +187,8 @@ class ComputedEndpoints:
     def _resolve(self, service: JsonObject, pod: JsonObject) -> tuple[PodEndpoint, ...]:
         """Return a pod's endpoints. They keep their target ports if its node has no pod port."""
         entries = resolve_active_pod_endpoints(service, pod)
+        if self._omits_portless_pods and service["spec"].get("ports"):
+            entries = tuple(entry for entry in entries if entry.ports)
         if port := self._find_pod_port(self._store.get(NODES, pod["spec"].get("nodeName", ""))):
             return tuple(_with_port(entry, port) for entry in entries)
         return entries

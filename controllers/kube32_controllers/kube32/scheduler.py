@@ -29,7 +29,7 @@ from kube32_sim.apimachinery.meta import get_namespaced_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, ObjectRef, record_placement
 from kube32_sim.apimachinery.util.metrics import stopwatch
-from kube32_sim.apis.core.pod.state import is_terminating
+from kube32_sim.apis.core.pod.state import is_finished, is_terminating
 from kube32_sim.apis.sim.annotations import get_preemption
 from kube32_sim.client import CLAIMS, NODES, PODS
 from kube32_sim.client.runtime.controller import Action, Emit, Lister, ReconcileResult, Update, build_object_reference
@@ -137,6 +137,8 @@ class Kube32Scheduler(BoardScheduler):
         """
         node = pod["spec"]["nodeName"]
         if node in self.cache.table.nodes or is_terminating(pod):
+            return ()
+        if is_finished(pod) and not self.reruns_finished_pods:
             return ()
         if not may_unbind(pod, keeps_tied_pods=self.keeps_tied_pods):
             return () if is_daemon_pod(pod) else plan_loss_of_readiness(pod, f"node {node} does not exist", now)

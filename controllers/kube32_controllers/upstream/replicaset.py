@@ -89,6 +89,8 @@ class ReplicaSetController(PodSetController):
             return ReconcileResult()
         pods = self.group_pods(owner, lister, now)
         unselected = self.select_pods(pods, lambda pod: pod.is_active and not pod.is_selected)
+        if self._rules.adds_deployment_as_owner and _get_deployment_reference(owner):
+            unselected = []  # kube32 finds a Deployment's pods by their second owner, and never releases one.
         orphans, mismatched = self.find_pod_ownership_changes(owner, unselected, lister)
         if claims := self.build_pod_ownership_patches(owner, list(filter(is_active, orphans)), mismatched, now):
             return ReconcileResult(claims)

@@ -16,6 +16,7 @@ from kube32_sim.apis.core.pod.resources import ResourceList, compute_pod_request
 from kube32_sim.apis.core.pod.state import iter_pod_affinity_terms
 from kube32_sim.apis.core.quota_validation import COMPUTE_RESOURCES
 from kube32_sim.apis.default_classes import get_storage_class
+from kube32_sim.apis.kube32.peripherals import find_counted_resource, list_spellings
 from kube32_sim.apis.resource.pod_claims import MAX_DEVICES_PER_CLAIM, list_alternatives
 
 ONE = parse("1")
@@ -67,13 +68,15 @@ def parse_hard_limits(quota: JsonObject) -> ResourceList:
 
 
 @lru_cache(maxsize=1024)
-def get_usage_summarizer(group_resource: GroupResource) -> Callable[[JsonObject], ObjectUsage]:
+def get_usage_summarizer(
+    group_resource: GroupResource, *, counts_units: bool = False
+) -> Callable[[JsonObject], ObjectUsage]:
     """Return the function that computes an object's usage for any quota, for use with `StoredObject.summarize`."""
-    return partial(_summarize_usage, group_resource)
+    return partial(_summarize_usage, group_resource, counts_units=counts_units)
 
 
-def _summarize_usage(group_resource: GroupResource, obj: JsonObject) -> ObjectUsage:
-    amounts = compute_object_usage(group_resource, obj)
+def _summarize_usage(group_resource: GroupResource, obj: JsonObject, *, counts_units: bool = False) -> ObjectUsage:
+    amounts = compute_object_usage(group_resource, obj, counts_units=counts_units)
     expires_at = compute_usage_expiry(group_resource, obj)
     return _intern_usage(_find_scopes(group_resource, obj), frozenset(amounts.items()), expires_at)
 
@@ -105,23 +108,32 @@ def compute_total_usage(
 
 
 def compute_scoped_usage(
-    spec: JsonObject, names: Iterable[str], group_resource: GroupResource, obj: JsonObject
+    spec: JsonObject,
+    names: Iterable[str],
+    group_resource: GroupResource,
+    obj: JsonObject,
+    *,
+    counts_units: bool = False,
 ) -> ResourceList:
     """Return an object's usage of the named quota resources, or {} if it is outside the quota's scopes."""
     if not matches_scopes(spec, group_resource, obj):
         return {}
-    amounts = compute_object_usage(group_resource, obj)
+    amounts = compute_object_usage(group_resource, obj, counts_units=counts_units)
     return {name: amounts[name] for name in names if name in amounts}
 
 
-def compute_object_usage(group_resource: GroupResource, obj: JsonObject) -> ResourceList:
-    """Return the usage of one object, by quota resource name."""
+def compute_object_usage(group_resource: GroupResource, obj: JsonObject, *, counts_units: bool = False) -> ResourceList:
+    """Return the usage of one object, by quota resource name.
+
+    With `counts_units`, a named pin or bus counts as one of its kind, and both spellings of a resource are the same.
+    """
     group, plural = group_resource
     usage: ResourceList = {f"count/{qualify_resource(group, plural)}": ONE}
     if group == "" and plural in _OBJECT_COUNT_RESOURCES:
         usage[plural] = ONE
     if group_resource == PODS:
-        return _compute_pod_usage(obj, usage)
+        usage = _compute_pod_usage(obj, usage)
+        return usage | _sum_board_hardware(usage) if counts_units else usage
     if group_resource == SERVICES:
         usage.update(_iter_service_usage(obj))
     if group_resource == CLAIMS:
@@ -136,6 +148,14 @@ def _compute_pod_usage(pod: JsonObject, usage: ResourceList) -> ResourceList:
         return {name: amount for name, amount in usage.items() if name.startswith("count/")}
     requests, limits = compute_pod_requests_and_limits(_build_resized_spec(pod))
     return usage | _compute_request_and_limit_usage(requests, limits)
+
+
+def _sum_board_hardware(usage: ResourceList) -> ResourceList:
+    totals: ResourceList = {}
+    for name, amount in usage.items():
+        if resource := find_counted_resource(name.removeprefix("requests.")):
+            totals[resource] = add(totals.get(resource, ZERO), amount)
+    return {f"requests.{name}": total for resource, total in totals.items() for name in list_spellings(resource)}
 
 
 def _build_resized_spec(pod: JsonObject) -> JsonObject:

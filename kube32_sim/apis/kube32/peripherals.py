@@ -61,3 +61,16 @@ ROUTED_PERIPHERALS = {resource: item for resource, item in PERIPHERALS.items() i
 
 UNIT_PREFIXES = {f"esp32.io/{item.unit_prefix}": resource for resource, item in PERIPHERALS.items() if item.unit_prefix}
 """Map from the prefix of a request for one unit, such as `esp32.io/uart-`, to the resource that counts such units."""
+
+
+def list_spellings(resource: str) -> tuple[str, str]:
+    """Return a resource's name under `esp32.io/`, and its alias."""
+    return resource, resource.replace("esp32.io/", "esp.io/", 1)
+
+
+def find_counted_resource(name: str) -> str | None:
+    """Return the resource that counts a request in either spelling, such as `esp32.io/gpio` for `esp.io/gpio-4`."""
+    name = name.replace("esp.io/", "esp32.io/", 1)
+    if name == PSRAM or name in PERIPHERALS:
+        return name
+    return next((resource for prefix, resource in UNIT_PREFIXES.items() if name.startswith(prefix)), None)

@@ -173,8 +173,8 @@ async def create(registry: Registry, request: WriteRequest, obj: JsonObject) -> 
     """Create an object, applying kube32's special cases for Events and Leases.
 
     An Event without a name or generateName is named after its content, and repeating it increments the existing Event's
-    count. A node Lease that already exists is replaced instead of causing a conflict, unless the request is strict
-    and the firmware checks versions.
+    count. A node Lease that already exists is replaced instead of causing a conflict, unless the firmware checks
+    versions.
     """
     metadata = obj["metadata"]
     if request.resource_type.kind == "Event" and not metadata.get("name") and not metadata.get("generateName"):
@@ -182,8 +182,8 @@ async def create(registry: Registry, request: WriteRequest, obj: JsonObject) -> 
     if is_board_lease(request):
         _default_renew_time(registry, obj)
         named = request._replace(name=metadata.get("name", ""))
-        may_replace = not request.strict or registry.rules.ignores_stale_versions
-        if may_replace and registry.store.get(request.resource_type.group_resource, named.key) is not None:
+        exists = registry.store.get(request.resource_type.group_resource, named.key) is not None
+        if exists and registry.rules.replaces_node_leases:
             authorize(registry.authorizer, request.user, _build_attributes(named, "update"))
             return replace(await registry.update(named, obj), created=True)
     return await registry.create(request, obj)

@@ -155,7 +155,14 @@ class Committer:
 
     def _check_quota(self, write: Write) -> None:
         config = self._config
-        quota.check(write.obj, write.old, write.context, by_status=config.quota_by_status, recount=config.quota_recount)
+        quota.check(
+            write.obj,
+            write.old,
+            write.context,
+            by_status=config.quota_by_status,
+            recount=config.quota_recount,
+            counts_units=config.counts_board_hardware,
+        )
 
     async def _check_creatable(self, write: Write) -> None:
         request = write.request
@@ -230,7 +237,14 @@ class Committer:
         options = write.delete_options
         if resource_type.group_resource == PODS and self._rules.board_grace_period is not None:
             options = default_grace_period_on_board(options, old, self._store, self._rules.board_grace_period)
-        obj, removed = plan_deletion(resource_type, old, options, self._clock.now(), finalize=finalize)
+        obj, removed = plan_deletion(
+            resource_type,
+            old,
+            options,
+            self._clock.now(),
+            finalize=finalize,
+            ignores_repeat=self._rules.ignores_repeated_deletions,
+        )
         may_be_victim = self._rules.requeues_victims and resource_type.group_resource == PODS
         if may_be_victim and (preemption := get_preemption(old)):
             if not is_step_of_preemption(write, old, self._store):

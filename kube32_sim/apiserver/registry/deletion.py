@@ -53,12 +53,19 @@ def _compute_gc_finalizers(finalizers: list[str], resource_type: ResourceType, o
 
 
 def plan_deletion(
-    resource_type: ResourceType, current: JsonObject, options: DeleteOptions, now: float, *, finalize: bool = True
+    resource_type: ResourceType,
+    current: JsonObject,
+    options: DeleteOptions,
+    now: float,
+    *,
+    finalize: bool = True,
+    ignores_repeat: bool = False,
 ) -> tuple[JsonObject, bool]:
     """Return an object's state after a DELETE, and whether to remove it from the store now.
 
     `current` is not modified. It is returned as is if the object can be removed without first being marked for
-    deletion. If `finalize` is false, finalizers and the propagation policy have no effect.
+    deletion. If `finalize` is false, finalizers and the propagation policy have no effect. With `ignores_repeat`,
+    neither has a second graceful deletion.
     """
     strategy = resource_type.strategy
     old: dict[str, Any] = current["metadata"]
@@ -74,6 +81,8 @@ def plan_deletion(
     if finalizers and finalize:
         metadata["finalizers"] = finalizers
     grace = strategy.get_grace_period(current, options.grace_period_seconds)
+    if deleting and grace and ignores_repeat:
+        return current, False
     needs_second_step = strategy.deleted_in_two_steps and not deleting
     blocked = finalize and (bool(finalizers) or needs_second_step or not strategy.can_delete(current))
     if grace is None and not blocked:

@@ -36,6 +36,8 @@ class WriteRules(NamedTuple):
         moves_evicted_pods: An eviction migrates a Wasm pod if it can, instead of deleting it.
         requeues_victims: A pod that the scheduler has marked as preempted is queued again instead of being removed.
         drops_misplaced_status: A board's patch of a pod itself succeeds, although its status has no effect.
+        ignores_repeated_deletions: A second graceful deletion of a pod has no effect, although pods are lenient.
+        replaces_node_leases: A create of a node's Lease that exists replaces it, instead of causing a conflict.
         ignores_stale_versions: For a strict request, the last write wins.
         without_finalizers: The resources whose deletion ignores finalizers.
         without_propagation: The resources that are deleted in the background, whatever policy the request has.
@@ -49,6 +51,8 @@ class WriteRules(NamedTuple):
     moves_evicted_pods: bool = False
     requeues_victims: bool = False
     drops_misplaced_status: bool = False
+    ignores_repeated_deletions: bool = False
+    replaces_node_leases: bool = True
     ignores_stale_versions: bool = False
     without_finalizers: Container[GroupResource] = ()
     without_propagation: Container[GroupResource] = ()

@@ -6,6 +6,7 @@ from typing import NamedTuple
 from kube32_sim.apimachinery import gotime
 from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.group_resources import NODES, PODS
+from kube32_sim.apimachinery.meta import get_namespaced_name, get_nested
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.caches import BoundedDict
 from kube32_sim.apiserver.registry.uploads import UploadReader
@@ -27,11 +28,19 @@ The mapping is empty if the object has no simulated usage.
 
 
 class _Sample(NamedTuple):
-    """An uploaded measurement of a node or pod. `uid` is empty if that object did not exist at upload time."""
+    """An uploaded measurement of a node or pod.
+
+    Attributes:
+        uid: The UID that the object had at upload time, or "" if it did not exist.
+        usage: The amounts by container name, or by the node's name.
+        attempt: The `uid` and `restartCount` with which the kubelet has said what it measured. Either can be None.
+    """
 
     uid: str
     expires: float
-    fields: JsonObject
+    period: JsonObject
+    usage: Mapping[str, Usage]
+    attempt: tuple[object, object]
 
 
 class ResourceMetrics:
@@ -58,18 +67,33 @@ class ResourceMetrics:
             "timestamp": timestamp,
             "window": f"{reader.read_integer('window_ms', 0, _MAX_WINDOW_MS) / 1000:.3f}s",
         }
-        samples = [(NODES, node, {node: _read_usage(reader.read_object("usage"))})]
+        samples = [(NODES, node, {node: _read_usage(reader.read_object("usage"))}, reader)]
         for pod in reader.read_objects("pods"):
             name = pod.read_name("name")
             items = pod.read_objects("containers", MAX_CONTAINERS)
             containers = {item.read_name("name", name): _read_usage(item) for item in items}
-            samples.append((PODS, f"{pod.read_name('namespace', 'default')}/{name}", containers))
-        for resource, key, usage in samples:
+            samples.append((PODS, f"{pod.read_name('namespace', 'default')}/{name}", containers, pod))
+        for resource, key, usage, entry in samples:
             stored = self._store.get(resource, key)
             if stored is None or stored.get_object()["spec"].get("nodeName", node) == node:  # not another node's pod
-                fields = period | _build_usage_fields(resource, usage)
-                sample = _Sample(stored.uid if stored else "", self._clock.monotonic() + SAMPLE_TTL, fields)
-                self._samples[resource][key] = sample
+                self._samples[resource][key] = _Sample(
+                    uid=stored.uid if stored else "",
+                    expires=self._clock.monotonic() + SAMPLE_TTL,
+                    period=period,
+                    usage=usage,
+                    attempt=(entry.fields.get("uid"), entry.fields.get("restartCount")),
+                )
+
+    def read_uploaded_usage(self, pod: JsonObject) -> Mapping[str, Usage]:
+        """Return the uploaded usage of a pod's containers for an autoscaler, or nothing if there is no valid sample.
+
+        As on kube32 0.2.0, a sample must name the pod's current attempt, so that an earlier one cannot cause scaling.
+        """
+        sample = self._samples[PODS].get(get_namespaced_name(pod))
+        if sample is None or sample.expires < self._clock.monotonic():
+            return {}
+        statuses = get_nested(pod, "status.containerStatuses") or [{}]
+        return sample.usage if sample.attempt == (pod["metadata"]["uid"], statuses[0].get("restartCount", 0)) else {}
 
     def list(self, resource: GroupResource, namespace: str, name: str) -> Iterator[JsonObject | None]:
         """Yield the metrics of nodes or pods in key order, and None for each one that has no metrics.
@@ -84,7 +108,7 @@ class ResourceMetrics:
             stored = self._store.get(resource, key)
             sample = samples.get(key)
             if sample and sample.expires >= self._clock.monotonic() and sample.uid in ("", stored and stored.uid):
-                fields = sample.fields
+                fields = sample.period | _build_usage_fields(resource, sample.usage)
             elif stored and (usage := self._simulate(self._store, resource, stored.get_object())):
                 fields = {"timestamp": now, "window": _SIMULATED_WINDOW, **_build_usage_fields(resource, usage)}
             else:

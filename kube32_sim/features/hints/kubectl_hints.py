@@ -11,7 +11,7 @@ import orjson
 from aiohttp import web
 
 from kube32_sim.apimachinery import errors, quantity
-from kube32_sim.apimachinery.group_resources import NODES, PODS, REPLICA_SETS
+from kube32_sim.apimachinery.group_resources import NODES, PODS, REPLICA_SETS, SERVICES
 from kube32_sim.apimachinery.meta import get_annotations, get_name, get_nested
 from kube32_sim.apimachinery.options import LogOptions
 from kube32_sim.apimachinery.output.commands import Commands
@@ -28,11 +28,16 @@ from kube32_sim.apiserver.endpoints.responses import build_warning_header
 from kube32_sim.apiserver.registry import logs
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.features.hints.cluster_address import ClusterAddress
+from kube32_sim.features.strict.warnings import read_with_warning
 from kube32_sim.features.why.diagnosis import describe_finalizer_wait
 from kube32_sim.kubelet.runtime.explain import explain_containers
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 
 _USE_KUBERNETES = "use --profile kubernetes to simulate Kubernetes"
+_HELM_WAITS_FOR_ADDRESS = (
+    "on a board, this --wait never ends, because kube32 gives a Service no cluster IP; "
+    "set clusterIP to None, or use Helm 4's plain --wait"
+)
 
 
 @dataclass(frozen=True)
@@ -41,6 +46,7 @@ class KubectlHints:
 
     Attributes:
         has_kube32_workloads: Workloads have kube32's controllers, which keep no revisions and ignore StatefulSets.
+        checks_helm_services: The server imitates a kube32 on which only a Service keeps Helm 3's `--wait` from ending.
         pod_stop_latency: Seconds that a simulated kubelet takes to remove a pod whose containers have ended.
     """
 
@@ -48,6 +54,7 @@ class KubectlHints:
     runtime: ContainerRuntime
     address: ClusterAddress
     has_kube32_workloads: bool
+    checks_helm_services: bool
     pod_stop_latency: float
 
     def wrap(self, handler: HandlerFunc, endpoint: Endpoint, target: RequestTarget) -> HandlerFunc:
@@ -67,6 +74,10 @@ class KubectlHints:
                     f"omit --wait and --atomic and run `{status}` instead, use Helm 4's plain --wait, "
                     f"or {_USE_KUBERNETES}"
                 )
+            elif self.checks_helm_services and (service := self._find_service_that_helm_awaits(context, accept)):
+                if not service["spec"].get("clusterIP"):
+                    raise errors.bad_request(_HELM_WAITS_FOR_ADDRESS)
+                return await read_with_warning(handler, context, accept, _HELM_WAITS_FOR_ADDRESS)
             response = await handler(context, accept)
             if (
                 command
@@ -87,6 +98,17 @@ class KubectlHints:
 
     def _commands_for(self, context: RequestContext) -> Commands:
         return self.address.build_commands(context.request)
+
+    def _find_service_that_helm_awaits(self, context: RequestContext, accept: str) -> JsonObject | None:
+        """Return the Service that Helm reads to see whether it has a cluster IP, unless it needs none."""
+        if context.resource_type.group_resource != SERVICES or not _is_helm_waiting(context, accept):
+            return None
+        stored = self.registry.store.get(SERVICES, f"{context.info.namespace}/{context.info.name}")
+        if stored is None:
+            return None
+        service = stored.get_object()
+        needs_none = service["spec"].get("type") == "ExternalName" or service["spec"].get("clusterIP") == "None"
+        return None if needs_none else service
 
     def _check_debugging_copy(self, pod: JsonObject) -> None:
         """Reject `kubectl debug -i --copy-to` on boards, because kubectl would wait forever for the added container."""
@@ -196,16 +218,18 @@ class KubectlHints:
 
 
 def _is_helm_waiting_for_replica_set(context: RequestContext, accept: str) -> bool:
+    lists_replica_sets = context.resource_type.group_resource == REPLICA_SETS and "labelSelector" in context.query
+    return lists_replica_sets and _is_helm_waiting(context, accept)
+
+
+def _is_helm_waiting(context: RequestContext, accept: str) -> bool:
     """Return whether a request comes from Helm 3's `--wait` or Helm 4's `--wait=legacy`.
 
-    These use a typed client, which accepts several media types. Helm 4's plain `--wait` needs no ReplicaSet, but sends
-    the same URL. Like a template's `lookup`, it uses a dynamic client, which accepts only JSON.
+    These use a typed client, which accepts several media types. Helm 4's plain `--wait` sends the same URLs. Like
+    a template's `lookup`, it uses a dynamic client, which accepts only JSON.
     """
-    return (
-        context.resource_type.group_resource == REPLICA_SETS
-        and "labelSelector" in context.query
-        and context.request.headers.get("User-Agent", "").startswith("Helm/")
-        and accept.startswith(("application/vnd.kubernetes.protobuf", "application/json, */*"))
+    return context.request.headers.get("User-Agent", "").startswith("Helm/") and accept.startswith(
+        ("application/vnd.kubernetes.protobuf", "application/json, */*")
     )
 
 

@@ -346,7 +346,7 @@ POD_SPEC: Table = {
     "nodeName": READ,
     "nodeSelector": READ,
     "os": IGNORED,
-    "overhead": Field("set and counted only by release 0.1.0"),
+    "overhead": Field("set and counted only since release 0.1.0"),
     "preemptionPolicy": _SCHEDULING.with_default("PreemptLowerPriority"),
     "priority": _SCHEDULING.unless(0),
     "priorityClassName": _SCHEDULING,

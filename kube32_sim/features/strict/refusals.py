@@ -25,11 +25,11 @@ from kube32_sim.apimachinery.group_resources import (
     SERVICE_ACCOUNTS,
     STATEFUL_SETS,
 )
-from kube32_sim.apimachinery.leniency import SD_SOURCE
+from kube32_sim.apimachinery.leniency import SD_SOURCE, has_unknown_suffix
 from kube32_sim.apimachinery.meta import get_nested, list_or_empty
-from kube32_sim.apimachinery.quantity import NANO, is_quantity, parse_nanos
+from kube32_sim.apimachinery.quantity import NANO, is_quantity, parse_amount, parse_nanos
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
-from kube32_sim.apis.kube32.peripherals import PERIPHERALS, PSRAM
+from kube32_sim.apis.kube32.peripherals import PERIPHERALS, PSRAM, find_counted_resource, list_spellings
 from kube32_sim.apiserver.admission.plugins.pod_security import POD_TEMPLATE_PATHS
 from kube32_sim.features.strict.fields import DEVICE_DOMAIN, find_unrequested_hardware, resolve_alias
 
@@ -48,6 +48,14 @@ MAX_CLAIM_NAME_LENGTH = 32
 
 _PROBES = ("startupProbe", "readinessProbe", "livenessProbe")
 _STORAGE_CLASSES = ("kube32-local", "kube32-sd")
+_UNIT_NUMBERS = {
+    "esp32.io/gpio-input-": range(64),  # must precede its own prefix
+    "esp32.io/gpio-": range(64),
+    "esp32.io/adc1-channel-": range(16),
+    "esp32.io/i2c-bus-": range(2),
+    "esp32.io/uart-": range(1, 3),
+}
+_CHANNELS = tuple(name for name, peripheral in PERIPHERALS.items() if peripheral.layout == "channel")
 _LIMITED_RESOURCES = ("cpu", "memory", PSRAM, "storage")
 _QUOTA_RESOURCES = frozenset(
     (
@@ -151,6 +159,37 @@ def _find_unrequested_peripherals(resources: JsonObject) -> list[str]:
     return [path for path in paths if DEVICE_DOMAIN not in path and "/psram" not in path]
 
 
+def _is_missing_unit(name: str) -> bool:
+    resource = resolve_alias(name)
+    for prefix, numbers in _UNIT_NUMBERS.items():
+        if resource.startswith(prefix):
+            return resource.removeprefix(prefix) not in map(str, numbers)
+    return False
+
+
+def _find_repeated_units(amounts: JsonObject) -> list[str]:
+    singles = [name for name in amounts if resolve_alias(name).startswith((*_UNIT_NUMBERS, *_CHANNELS))]
+    return [name for name in singles if parse_amount(amounts[name]) > 1]
+
+
+def _find_second_spellings(amounts: JsonObject) -> list[str]:
+    return [name for name in amounts if name != resolve_alias(name) and resolve_alias(name) in amounts]
+
+
+def _find_unaddressable_memory(amounts: JsonObject) -> list[str]:
+    names = ("memory", *list_spellings(PSRAM))
+    return [name for name in names if parse_amount(amounts.get(name, 0)) >= 2**32]
+
+
+def _among_amounts(find_names: Callable[[JsonObject], Iterable[str]]) -> Finder:
+    """Apply a function that returns names of resources to a container's requests and to its limits."""
+    return lambda container: [
+        f"{path}[{name}]"
+        for path, amounts in _walk(container, "resources.requests|limits")
+        for name in find_names(amounts)
+    ]
+
+
 def _has_fraction_of_millicore(amount: object) -> bool:
     return is_quantity(str(amount)) and parse_nanos(amount) % (NANO // 1000) != 0
 
@@ -215,6 +254,16 @@ _CONTAINER = (
         "resources",
         [Refusal(_find_unrequested_peripherals, "kube32 needs an equal request if there are any requests; add it")],
     ),
+    Refusal(
+        _among_amounts(lambda amounts: filter(_is_missing_unit, amounts)),
+        "kube32 knows no such pin, channel or bus; check its number",
+    ),
+    Refusal(_among_amounts(_find_repeated_units), "kube32 grants this pin, channel or bus only once; set it to 1"),
+    Refusal(
+        _among_amounts(_find_second_spellings),
+        "kube32 takes this for the same resource as its esp32.io/ name; keep one",
+    ),
+    Refusal(_among_amounts(_find_unaddressable_memory), "kube32 gives a module less than 4Gi; ask for less"),
 )
 _POD_SPEC = (
     Refusal(
@@ -339,7 +388,16 @@ def find_refusals(resource: GroupResource, obj: JsonObject) -> dict[str, str]:
     return {path: refusal.reason for refusal in REFUSALS[resource] for path in refusal.find(obj)}
 
 
-def has_fractional_cpu(resource: GroupResource, body: Any) -> bool:
-    """Return whether a container asks for a fraction of a millicore. This needs the raw body, as decoding rounds."""
-    pattern = ".".join((*POD_TEMPLATE_PATHS.get(resource, ()), "spec.containers[].resources.requests|limits.cpu"))
-    return any(_has_fraction_of_millicore(amount) for _, amount in _walk(body, pattern))
+def find_refused_quantity(resource: GroupResource, body: Any) -> str | None:
+    """Return why a container's quantity is refused, if one is. This needs the raw body, as decoding changes it."""
+    amounts = ".".join((*POD_TEMPLATE_PATHS.get(resource, ()), "spec.containers[].resources.requests|limits"))
+    if any(_has_fraction_of_millicore(amount) for _, amount in _walk(body, f"{amounts}.cpu")):
+        return "kube32 counts a container's CPU only in whole millicores"
+    for path, entries in _walk(body, amounts):
+        if not isinstance(entries, dict):  # Decoding reports that.
+            continue
+        for name, amount in entries.items():
+            is_read = name in ("cpu", "memory") or find_counted_resource(name) is not None
+            if is_read and has_unknown_suffix(amount):
+                return f"kube32 does not know the suffix of {path}[{name}]; use Ki, Mi, Gi, k, M, G or m"
+    return None

@@ -44,7 +44,7 @@ from kube32_sim.apimachinery.paths import RequestInfo
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis import sim
-from kube32_sim.features.strict.refusals import ROLE_BINDINGS, has_fractional_cpu
+from kube32_sim.features.strict.refusals import ROLE_BINDINGS, find_refused_quantity
 from kube32_sim.features.strict.surface import BODY_VERBS
 from kube32_sim.options import Firmware
 
@@ -218,8 +218,8 @@ class ServedApi:
         is_status_patch = (info.verb, info.plural, info.subresource) == ("patch", "pods", "status")
         if is_status_patch and self._api.guards_kubelet_requests and not _patches_only_status(body):
             return ApiError(422, "Invalid", "kube32 allows no labels, annotations or spec in a patch of a pod's status")
-        if self._api.refuses_unsupported_fields and has_fractional_cpu((info.group, info.plural), body):
-            return ApiError(422, "Invalid", "kube32 counts a container's CPU only in whole millicores")
+        if self._api.refuses_unsupported_fields and (reason := find_refused_quantity((info.group, info.plural), body)):
+            return ApiError(422, "Invalid", reason)
         if info.verb != "create":
             return None
         if info.plural != "events" and not get_nested(body, "metadata.name"):

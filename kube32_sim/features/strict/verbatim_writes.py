@@ -41,6 +41,12 @@ def _check_defaults(write: Write, firmware: Firmware) -> str | None:
             "spec.updateStrategy.type: kube32 sets no default, so on a real board, `kubectl rollout status` of this "
             "DaemonSet fails; set it to RollingUpdate"
         )
+    lacks_limit = resource == DAEMONSETS and _rolls_without_limit(write.obj)
+    if lacks_limit and _is_from_helm_3(write):
+        return (
+            "spec.updateStrategy.rollingUpdate.maxUnavailable: kube32 sets no default, so on a real board, Helm 3's "
+            "--wait for this DaemonSet panics; set it to 1"
+        )
     if resource == SECRETS and write.obj.get("stringData"):
         return "stringData: kube32 does not convert it to data; put the values in data, encoded in base64"
     if resource == SERVICES and _has_unnamed_endpoint_port(write.obj):
@@ -49,6 +55,16 @@ def _check_defaults(write: Write, firmware: Firmware) -> str | None:
             "an Ingress to it, panics once it has an endpoint; name the port"
         )
     return None
+
+
+def _rolls_without_limit(daemon_set: JsonObject) -> bool:
+    is_rolling = get_nested(daemon_set, "spec.updateStrategy.type") != "OnDelete"
+    return is_rolling and not get_nested(daemon_set, "spec.updateStrategy.rollingUpdate")
+
+
+def _is_from_helm_3(write: Write) -> bool:
+    http_request = write.request.http_request
+    return http_request is not None and http_request.headers.get("User-Agent", "").startswith("Helm/3")
 
 
 def _has_unnamed_endpoint_port(service: JsonObject) -> bool:

@@ -123,6 +123,8 @@ RESPONSE_TEXTS = {
     "ignores the labels and annotations in a write": LATE,
     "gives a pod only one claim": LATE,
     "only in whole millicores": LATE,
+    "maxUnavailable: kube32 sets no default": LATE,
+    "gives a Service no cluster IP": LATE,
 }
 
 
@@ -174,6 +176,7 @@ def list_provocations():
     workload = objects.workload("w", template=wasm_pod(labels={"app": "w"}))
     owner = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "d", "uid": "1", "controller": True}
     storage = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Ki"}}}
+    helm_wait = {"User_Agent": "Helm/3", "Accept": "application/json, */*"}
     labeled = {"metadata": {"labels": {"a": "b"}}}
     return [
         ("POST", f"{core}/pods", wasm_pod("p", requests={"esp32.io/gpio": 1}, spec={"affinity": peers}), {}),
@@ -191,17 +194,14 @@ def list_provocations():
         ("POST", "/apis/coordination.k8s.io/v1/namespaces/default/leases", {"metadata": {"name": "lock"}}, {}),
         ("POST", rollouts, {"metadata": {"name": "a"}, "spec": {"sha256": "0" * 64}}, {}),
         ("POST", rollouts, {"metadata": {"name": "b"}, "spec": {"sha256": "0" * 64}}, {}),
-        ("POST", f"{apps}/daemonsets", workload, {}),
+        ("POST", f"{apps}/daemonsets", workload, {"User_Agent": "Helm/3"}),
         ("POST", f"{apps}/statefulsets", workload, {}),
         ("POST", f"{apps}/replicasets", workload | {"metadata": {"name": "w", "ownerReferences": [owner]}}, {}),
         ("GET", f"{apps}/replicasets", None, {"Kubectl_Command": "kubectl rollout history"}),
         ("GET", f"{apps}/statefulsets", None, {"Kubectl_Command": "kubectl rollout status"}),
-        (
-            "GET",
-            f"{apps}/replicasets?labelSelector=a",
-            None,
-            {"User_Agent": "Helm/3", "Accept": "application/json, */*"},
-        ),
+        ("GET", f"{apps}/replicasets?labelSelector=a", None, helm_wait),
+        ("POST", f"{core}/services", {"metadata": {"name": "s"}, "spec": {"ports": [{"port": 80}]}}, {}),
+        ("GET", f"{core}/services/s", None, helm_wait),
     ]
 
 

@@ -1,4 +1,4 @@
-"""Scale workloads by their pods' simulated resource usage.
+"""Scale workloads by their pods' resource usage.
 
 Follows `pkg/controller/podautoscaler/horizontal.go` of Kubernetes 1.36.
 """
@@ -27,6 +27,7 @@ from kube32_sim.apimachinery.selectors import LabelSelector, parse_label_selecto
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
 from kube32_sim.apis.autoscaling.scale import to_scale
+from kube32_sim.apis.core.node_state import has_simulated_kubelet
 from kube32_sim.apis.sim.annotations import CPU_USAGE, MEMORY_USAGE
 from kube32_sim.client import (
     AUTOSCALERS,
@@ -109,6 +110,7 @@ class AutoscalerEvaluation:
     selector: LabelSelector | None = None
     target: Resource | None = None
     is_paused: bool = False
+    reads_uploads: bool = False
     status_if_rejected: JsonObject | None = None  # replaces `status` if the API rejects the new scale
 
     def resume(self, now: float) -> None:
@@ -147,13 +149,15 @@ class AutoscalerController(Controller):
         create_usage_reader: Callable[[Sequence[JsonObject], LabelsByNode], Callable[[JsonObject], PodUsage]],
         is_reporting: Callable[[JsonObject], bool],
         *,
+        read_uploaded_usage: Callable[[JsonObject], PodUsage] | None = None,
         rules: WorkloadRules = UPSTREAM_WORKLOADS,
         reacts_at_once: bool = False,
     ) -> None:
         """Create the controller.
 
         `create_usage_reader` takes the ContainerBehaviors and the nodes' labels, and returns a pure function that gives
-        a pod's usage. That usage counts only if `is_reporting` is true for the pod's node. With `reacts_at_once`, a new
+        a pod's usage. That usage counts only if `is_reporting` is true for the pod's node. `read_uploaded_usage` gives
+        the usage of a pod whose kubelet is not simulated, if the server accepts uploads. With `reacts_at_once`, a new
         or changed autoscaler does not wait for its next period.
         """
         self._table = table
@@ -162,6 +166,7 @@ class AutoscalerController(Controller):
         self._labels_by_node: LabelsByNode = {}
         self._read_usage = create_usage_reader(self._behaviors, self._labels_by_node)
         self._is_reporting = is_reporting
+        self._read_uploaded_usage = read_uploaded_usage
         self._rules = rules
         self._reacts_at_once = reacts_at_once
         self._latest: dict[str, AutoscalerEvaluation] = {}
@@ -243,6 +248,8 @@ class AutoscalerController(Controller):
 
     def _can_pause(self, run: AutoscalerEvaluation) -> bool:
         """Return whether the next evaluations will equal `run` until a watched object changes."""
+        if run.reads_uploads:  # An upload changes no object.
+            return False
         are_pods_initialized = run.now > self._last_change + CPU_INITIALIZATION_PERIOD
         return run.target in self.watches and are_pods_initialized and run.history.is_settled(run.now)
 
@@ -273,7 +280,8 @@ class AutoscalerController(Controller):
             reason = f"{proposal.description} above target" if desired > current else "All metrics below target"
         if desired != current:
             message = f"{KIND} {metadata['name']} wants {desired} instead of {current} replicas ({reason})"
-            if desired > current >= spec["minReplicas"]:  # caused by a metric
+            is_caused_by_metric = desired > current >= spec["minReplicas"]
+            if is_caused_by_metric and not run.reads_uploads:
                 message += _USAGE_HINT
             cause = Cause(COMPONENT, "Rescaled", message, build_cause_ref(KIND, run.autoscaler))
             summary = f"New size: {desired}; reason: {reason}"
@@ -331,6 +339,26 @@ class AutoscalerController(Controller):
             raise ScalingError("ScalingActive", "AmbiguousSelector", detail, *warnings)
         return pods
 
+    def _collect_usage(
+        self, run: AutoscalerEvaluation, pods: Sequence[StoredObject], lister: Lister
+    ) -> dict[str, PodUsage]:
+        """Return the usage by pod name, and note in `run` whether it depends on uploads."""
+        pods_by_node: dict[str, list[StoredObject]] = {}
+        for pod in pods:
+            pods_by_node.setdefault(pod.summarize(summarize_pod).node, []).append(pod)
+        read_usage = self._get_usage_reader(lister)
+        usage: dict[str, PodUsage] = {}
+        for name, node_pods in pods_by_node.items():
+            node = lister.get(NODES, "", name)
+            if node is None:
+                continue
+            if self._is_reporting(node):
+                usage |= {pod.name: pod.summarize(read_usage) for pod in node_pods}
+            elif self._read_uploaded_usage and not has_simulated_kubelet(node):
+                run.reads_uploads = True
+                usage |= {pod.name: self._read_uploaded_usage(pod.get_object()) for pod in node_pods}
+        return usage
+
     def _propose_replicas(
         self, run: AutoscalerEvaluation, pods: Sequence[StoredObject], current: int, lister: Lister
     ) -> ReplicaProposal:
@@ -341,14 +369,7 @@ class AutoscalerController(Controller):
         """
         spec = run.autoscaler["spec"]
         summaries = [pod.summarize(summarize_pod) for pod in pods]
-        nodes = {summary.node for summary in summaries}
-        reporting = {name for name in nodes if (node := lister.get(NODES, "", name)) and self._is_reporting(node)}
-        read_usage = self._get_usage_reader(lister)
-        usage = {
-            pod.name: pod.summarize(read_usage)
-            for pod, summary in zip(pods, summaries, strict=True)
-            if summary.node in reporting
-        }
+        usage = self._collect_usage(run, pods, lister)
         calculator = ReplicaCalculator(summaries, usage, current, spec.get("behavior", {}), run.now, self._rules)
         proposals = []
         failures = []

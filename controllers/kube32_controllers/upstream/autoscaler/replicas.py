@@ -183,8 +183,7 @@ class ReplicaCalculator:
                 if resource in amounts and source.get("container", container) == container
             ]
             sampled |= bool(samples)
-            # Only CPU usage is distorted by a container's startup.
-            if pod.pending or (samples and resource == "cpu" and self._is_starting(pod)):
+            if pod.pending or (samples and self._distrusts_sample(pod, resource)):
                 unready.append(pod.name)
             elif samples:
                 usage[pod.name] = sum(samples)
@@ -197,6 +196,11 @@ class ReplicaCalculator:
         if not usage:
             raise MetricError("did not receive metrics for targeted pods (pods might be unready)")
         return usage, unready, missing
+
+    def _distrusts_sample(self, pod: PodSummary, resource: str) -> bool:
+        if self.rules.scales_by_ready_pods:
+            return pod.unready
+        return resource == "cpu" and self._is_starting(pod)  # Only CPU usage is distorted by a container's startup.
 
     def _is_starting(self, pod: PodSummary) -> bool:
         """Return whether to ignore the pod's CPU sample because the pod may still be starting up."""

@@ -282,9 +282,14 @@ class _DaemonSetSync:
 
     def _build_status_patch(self) -> Patch:
         # The status counts nodes, each of which is represented by its first pod.
-        oldest = [pods[0] for node in self._desired if (pods := self._pods[node])]
+        counted = self._pods
         if self._rules.counts_only_bound_daemons:
-            oldest = [pod for pod in oldest if pod.node]
+            counted = {
+                node: bound
+                for node, pods in counted.items()
+                if (bound := [pod for pod in pods if pod.node and not pod.is_terminating])
+            }
+        oldest = [pods[0] for node in self._desired if (pods := counted.get(node))]
         names = {pod.name for pod in oldest}
         available = len(names & self._available)
         return build_status_patch(
@@ -293,7 +298,7 @@ class _DaemonSetSync:
             observedGeneration=self._daemonset["metadata"].get("generation"),
             desiredNumberScheduled=len(self._desired),
             currentNumberScheduled=len(oldest),
-            numberMisscheduled=len(self._nodes.intersection(self._pods)) - len(self._desired),
+            numberMisscheduled=len(self._nodes.intersection(counted).difference(self._desired)),
             numberReady=sum(pod.is_ready for pod in oldest),
             updatedNumberScheduled=len(names & self._updated) or None,
             numberAvailable=available or None,

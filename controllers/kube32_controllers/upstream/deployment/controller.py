@@ -91,7 +91,7 @@ class _DeploymentSync:
         current = (item for item in self._all if strip_hash_label(item["spec"]["template"]) == template)
         self._new = min(current, key=lambda item: (get_creation_time(item), get_name(item)), default=None)
         self._old = [item for item in self._all if item is not self._new]
-        self._status = StatusBuilder(deployment, now)
+        self._status = StatusBuilder(deployment, now, rules)
 
     def run(self, lister: Lister) -> ReconcileResult:
         deployment = self._deployment
@@ -122,7 +122,7 @@ class _DeploymentSync:
         status.observe_rollout(new, old)
         # `was_scaled` ignores empty ReplicaSets, so scaling up from zero arrives here although it is not a rollout.
         from_zero = new is not None and parse_int_annotation(new, DESIRED_REPLICAS) == 0
-        sizes = scaling.compute_rollout_sizes(deployment, new, old)
+        sizes = scaling.compute_rollout_sizes(deployment, new, old, self._rules)
         actions = list(self._plan_scaling(sizes, rollout=not from_zero))
         if status.is_complete:
             actions += self._plan_history_cleanup()
@@ -181,7 +181,7 @@ class _DeploymentSync:
         # Prepare the status for both outcomes. The runner chooses one after it has tried to create the ReplicaSet.
         failure_reason = "ReplicaSetCreateError"
         failure_message = f'Failed to create new replica set "{name}": {{error}}'
-        failed = StatusBuilder(deployment, self._now)
+        failed = StatusBuilder(deployment, self._now, self._rules)
         failed.set_progressing("False", failure_reason, failure_message)
         status.set_progressing("True", "NewReplicaSetCreated", f'Created new replica set "{name}"', refresh=True)
         status.count_replicas(new, [*self._old, new])

@@ -17,6 +17,7 @@ from kube32_controllers.upstream.deployment.replica_sets import (
 )
 from kube32_sim.apimachinery.meta import get_name, parse_int_annotation
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.options import UPSTREAM_WORKLOADS, WorkloadRules
 
 Sizes = dict[str, int]  # replicas by ReplicaSet name
 
@@ -42,18 +43,24 @@ def compute_new_replica_set_size(deployment: JsonObject, size: int, old: Sequenc
     return min(sum_desired_replicas(deployment), max(size, room))
 
 
-def compute_rollout_sizes(deployment: JsonObject, new: JsonObject | None, old: Sequence[JsonObject]) -> Sizes:
+def compute_rollout_sizes(
+    deployment: JsonObject, new: JsonObject | None, old: Sequence[JsonObject], rules: WorkloadRules = UPSTREAM_WORKLOADS
+) -> Sizes:
     """Return the new replica counts of the ReplicaSets that the next rollout step resizes, by name."""
     if new is None or waits_for_old_pods(deployment, old):
         return {get_name(item): 0 for item in old if sum_desired_replicas(item)}
     size = compute_new_replica_set_size(deployment, sum_desired_replicas(new), old)
     if size != sum_desired_replicas(new):
         return {get_name(new): size}
-    budget = max(0, sum_desired_replicas(*old) + _count_available_pods(new) - compute_min_available(deployment))
     before = {get_name(item): sum_desired_replicas(item) for item in old}
     sizes = dict(before)
     # Remove unavailable pods first: that costs no availability, and they could otherwise block the rollout.
     for unavailable_only in (True, False):
+        if unavailable_only and rules.replaces_unready_outdated_pods:
+            replacements = min(sum_desired_replicas(new), sum_status_field("replicas", new))
+        else:
+            replacements = _count_available_pods(new)
+        budget = max(0, sum(sizes.values()) + replacements - compute_min_available(deployment))
         for item in old:
             name = get_name(item)
             kept = _count_available_pods(item) if unavailable_only else 0

@@ -12,6 +12,7 @@ from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, parse_time
 from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.integers import MAX_INT32
+from kube32_sim.options import WorkloadRules
 
 NO_DEADLINE = 2**31 - 1  # this progressDeadlineSeconds disables the deadline
 PROGRESSING = "Progressing"
@@ -23,8 +24,9 @@ PAUSED = "DeploymentPaused"
 class StatusBuilder:
     """Builds the next status of a Deployment without modifying the Deployment."""
 
-    def __init__(self, deployment: JsonObject, now: float) -> None:
+    def __init__(self, deployment: JsonObject, now: float, rules: WorkloadRules) -> None:
         self._deployment = deployment
+        self._rules = rules
         self._now = now
         self._status: JsonObject = dict(deployment.get("status", {}))
         self._conditions: dict[str, JsonObject] = {item["type"]: item for item in self._status.pop("conditions", ())}
@@ -80,10 +82,11 @@ class StatusBuilder:
         for counter in ("replicas", "readyReplicas", "availableReplicas", "terminatingReplicas"):
             self._status[counter] = sum_status_field(counter, *replica_sets)
         available = self._status["availableReplicas"]
+        wanting = [self._deployment] if self._rules.counts_unavailable_by_replicas else replica_sets
         self._status |= {
             "observedGeneration": self._deployment["metadata"].get("generation", 0),
             "updatedReplicas": sum_status_field("replicas", new or {}),
-            "unavailableReplicas": min(max(0, sum_desired_replicas(*replica_sets) - available), MAX_INT32),
+            "unavailableReplicas": min(max(0, sum_desired_replicas(*wanting) - available), MAX_INT32),
         }
         if available >= compute_min_available(self._deployment):
             self._set_condition("Available", "True", "MinimumReplicasAvailable", "Deployment has minimum availability.")

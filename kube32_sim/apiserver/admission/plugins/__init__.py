@@ -169,7 +169,7 @@ def _find_validators(
     """Return the validators that apply to a write by plugin name, whether or not they are enabled."""
     validators: dict[str, Validator] = {}
     if group_resource in (PODS, CLAIMS) and subresource in ("", "resize"):
-        validators["LimitRanger"] = lambda obj, old, context: limit_ranger.validate(verb, obj, context)
+        validators["LimitRanger"] = lambda obj, old, context: limit_ranger.validate(verb, obj, context, config)
     if group_resource == PODS and not subresource:
         validators["AlwaysPullImages"] = optional.check_pull_policy
     if group_resource == PODS and subresource in ("", "ephemeralcontainers"):

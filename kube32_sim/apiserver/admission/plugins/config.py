@@ -19,6 +19,8 @@ class AdmissionConfig:
         default_toleration_seconds: Duration of the default not-ready and unreachable tolerations.
         board_annotations: Reject malformed `kube32.io/` pin annotations and inline modules, and warn about others.
         sets_overhead: A pod's overhead is that of the Wasm runtime, whatever its client or its RuntimeClass says.
+        counts_board_hardware: A quota counts a named pin or bus as one of its kind, and a LimitRange takes a pod's
+            PSRAM from its request or its limit, and otherwise as 0.
         prefers_nodes: The scheduler honors `kube32.io/prefer-nodes`, so that annotation needs no warning.
         binds_local_claims: The scheduler binds claims, so they need no warning.
         embedded_modules: The firmware's own modules, whose overhead the server knows.
@@ -42,6 +44,7 @@ class AdmissionConfig:
     default_toleration_seconds: int = 300
     board_annotations: bool = False
     sets_overhead: bool = False
+    counts_board_hardware: bool = False
     prefers_nodes: bool = False
     binds_local_claims: bool = False
     embedded_modules: EmbeddedModules = field(default_factory=dict, compare=False)

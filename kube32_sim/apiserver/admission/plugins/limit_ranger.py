@@ -1,6 +1,6 @@
 """LimitRanger admission: apply default requests and limits, and enforce LimitRange constraints."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 from kube32_sim.apimachinery.errors import format_aggregate
 from kube32_sim.apimachinery.group_resources import LIMIT_RANGES
@@ -8,6 +8,8 @@ from kube32_sim.apimachinery.quantity import Quantity, parse_resource_list
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.resources import compute_pod_requests_and_limits
+from kube32_sim.apis.core.quota_usage import ZERO
+from kube32_sim.apis.kube32.peripherals import PSRAM, list_spellings
 from kube32_sim.apiserver.admission.plugins.config import AdmissionConfig
 from kube32_sim.apiserver.admission.plugins.errors import build_forbidden_error
 
@@ -28,27 +30,32 @@ def mutate(verb: str, obj: JsonObject, old: JsonObject | None, context: WriteCon
         for limit in _get_limits(limit_range, "Container"):
             for field, container_type in (("containers", "container"), ("initContainers", "init container")):
                 for container in obj["spec"].get(field) or ():
-                    changes += _apply_defaults(container, limit, container_type)
+                    changes += _apply_defaults(container, limit, container_type, config)
         if changes:
             obj["metadata"].setdefault("annotations", {})[ANNOTATION] = f"LimitRanger plugin set: {'; '.join(changes)}"
 
 
-def _apply_defaults(container: JsonObject, limit: JsonObject, container_type: str) -> list[str]:
+def _apply_defaults(
+    container: JsonObject, limit: JsonObject, container_type: str, config: AdmissionConfig
+) -> list[str]:
     changes: list[str] = []
     resources = container.setdefault("resources", {})
+    declared = {*(resources.get("requests") or ()), *(resources.get("limits") or ())}
+    has_own_psram = config.counts_board_hardware and not declared.isdisjoint(list_spellings(PSRAM))
+    skipped = list_spellings(PSRAM) if has_own_psram else ()
     for kind, word, defaults in (
         ("requests", "request", limit.get("defaultRequest") or {}),
         ("limits", "limit", limit.get("default") or {}),
     ):
         given = resources.get(kind) or {}
-        added = {name: amount for name, amount in defaults.items() if name not in given}
+        added = {name: amount for name, amount in defaults.items() if name not in (*given, *skipped)}
         if added:
             resources[kind] = {**given, **added}
             changes.append(f"{', '.join(sorted(added))} {word} for {container_type} {container.get('name', '')}")
     return changes
 
 
-def validate(verb: str, obj: JsonObject, context: WriteContext) -> None:
+def validate(verb: str, obj: JsonObject, context: WriteContext, config: AdmissionConfig) -> None:
     """Raise a 403 ApiError if a new or resized pod, or a new or updated claim, violates a LimitRange.
 
     Only the first violated LimitRange is reported. Objects that are being deleted are not checked.
@@ -57,24 +64,35 @@ def validate(verb: str, obj: JsonObject, context: WriteContext) -> None:
     if "deletionTimestamp" in obj["metadata"] or (pods and verb != "create" and context.subresource != "resize"):
         return
     for limit_range in context.cluster.list(LIMIT_RANGES, context.namespace):
-        violations = _check_pod(limit_range, obj["spec"]) if pods else _check_claim(limit_range, obj["spec"])
+        violations = _check_pod(limit_range, obj["spec"], config) if pods else _check_claim(limit_range, obj["spec"])
         if violations:
             raise build_forbidden_error(context, obj, format_aggregate(violations))
 
 
-def _check_pod(limit_range: JsonObject, spec: JsonObject) -> list[str]:
+def _check_pod(limit_range: JsonObject, spec: JsonObject, config: AdmissionConfig) -> list[str]:
     violations: list[str] = []
     for limit in _get_limits(limit_range, "Container", "Pod"):
-        if limit["type"] == "Pod":
-            violations += _check_constraints("Pod", limit, *compute_pod_requests_and_limits({**spec, "overhead": None}))
-            continue
-        for field in ("containers", "initContainers"):
-            for container in spec.get(field) or ():
-                resources = container.get("resources") or {}
-                requests = parse_resource_list(resources.get("requests"))
-                limits = parse_resource_list(resources.get("limits"))
-                violations += _check_constraints("Container", limit, requests, limits)
+        for requests, limits in _iter_limited_amounts(limit["type"], spec):
+            psram = _read_psram(requests, limits) if config.counts_board_hardware else {}
+            violations += _check_constraints(limit["type"], limit, {**requests, **psram}, {**limits, **psram})
     return violations
+
+
+def _iter_limited_amounts(kind: str, spec: JsonObject) -> Iterator[tuple[Amounts, Amounts]]:
+    """Yield the requests and limits of the whole pod, or those of each container."""
+    if kind == "Pod":
+        yield compute_pod_requests_and_limits({**spec, "overhead": None})
+        return
+    for container in (*(spec.get("containers") or ()), *(spec.get("initContainers") or ())):
+        resources = container.get("resources") or {}
+        yield parse_resource_list(resources.get("requests")), parse_resource_list(resources.get("limits"))
+
+
+def _read_psram(requests: Amounts, limits: Amounts) -> Amounts:
+    """Return the PSRAM that a board reserves, in both spellings. It is both the request and the limit."""
+    spellings = list_spellings(PSRAM)
+    declared = (amounts[name] for amounts in (requests, limits) for name in spellings if name in amounts)
+    return dict.fromkeys(spellings, next(declared, ZERO))
 
 
 def _check_claim(limit_range: JsonObject, spec: JsonObject) -> list[str]:

@@ -5,6 +5,7 @@ everything. Otherwise, limits are read from its spec and the existing objects ar
 """
 
 from collections.abc import Collection, Iterable
+from functools import partial
 
 from kube32_sim.apimachinery.clock.timestamps import parse_time
 from kube32_sim.apimachinery.group_resources import CLAIMS, PODS, QUOTAS, SERVICES
@@ -27,11 +28,18 @@ from kube32_sim.apiserver.admission.plugins.errors import build_forbidden_error
 
 
 def check(
-    obj: JsonObject, old: JsonObject | None, context: WriteContext, *, by_status: bool, recount: bool = False
+    obj: JsonObject,
+    old: JsonObject | None,
+    context: WriteContext,
+    *,
+    by_status: bool,
+    recount: bool = False,
+    counts_units: bool = False,
 ) -> None:
     """Raise a 403 ApiError if a create or update would exceed a quota in the object's namespace.
 
     With `by_status` and `recount`, the write must fit both the reported and the counted usage.
+    `compute_object_usage` explains `counts_units`.
     """
     group_resource = context.resource_type.group_resource
     if old is not None and not is_charged_update(group_resource, context.subresource, obj, old):
@@ -51,11 +59,12 @@ def check(
             raise build_forbidden_error(context, obj, f"status unknown for quota: {name}, resources: {','.join(hard)}")
         applicable.append((quota, hard))
     for quota, hard in applicable:
-        requested = _compute_increase(quota, hard, group_resource, obj, old)
+        requested = _compute_increase(quota, hard, group_resource, obj, old, counts_units=counts_units)
         if by_status:
             _check_limits(quota, hard, requested, parse_resource_list(quota["status"]["used"]), obj, context)
         if requested and (recount or not by_status):
-            usages = context.cluster.summarize(group_resource, context.namespace, get_usage_summarizer(group_resource))
+            summarize = get_usage_summarizer(group_resource, counts_units=counts_units)
+            usages = context.cluster.summarize(group_resource, context.namespace, summarize)
             used = compute_total_usage(
                 quota.get("spec") or {}, requested, group_resource, usages, parse_time(context.now)
             )
@@ -76,12 +85,19 @@ def is_charged_update(group_resource: GroupResource, subresource: str, obj: Json
 
 
 def _compute_increase(
-    quota: JsonObject, names: Collection[str], group_resource: GroupResource, obj: JsonObject, old: JsonObject | None
+    quota: JsonObject,
+    names: Collection[str],
+    group_resource: GroupResource,
+    obj: JsonObject,
+    old: JsonObject | None,
+    *,
+    counts_units: bool = False,
 ) -> ResourceList:
     """Return the increase in usage over the old object, omitting resources that did not grow."""
     spec = quota.get("spec") or {}
-    usage = compute_scoped_usage(spec, names, group_resource, obj)
-    old_usage = {} if old is None else compute_scoped_usage(spec, names, group_resource, old)
+    compute_usage = partial(compute_scoped_usage, spec, names, group_resource, counts_units=counts_units)
+    usage = compute_usage(obj)
+    old_usage = {} if old is None else compute_usage(old)
     delta = {name: subtract(amount, old_usage.get(name, ZERO)) for name, amount in usage.items()}
     return {name: amount for name, amount in delta.items() if amount.nanos > 0}
 
