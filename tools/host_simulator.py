@@ -116,5 +116,5 @@ class HostSimulator(Server):
             self.wait(_QUIET_SECONDS)
         raise AssertionError("the controllers do not come to rest")
 
-    def expect_warning(self, response: Response, text: str) -> None:
+    def expect_warning(self, response: Response, text: str, *, firmwares: tuple[str, ...] | None = None) -> None:
         """Do nothing, because kube32 sends no warnings."""

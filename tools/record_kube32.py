@@ -23,7 +23,7 @@ from tests.conformance.kube32.scenarios.random_constraints import play_random_co
 from tests.conformance.kube32.scenarios.random_decisions import DECISIONS_PER_CLUSTER, play_random_clusters
 from tests.conformance.kube32.server import WITHOUT_RETRIES, Facts, Server, Setup
 from tests.conformance.kube32.simulator import Simulator
-from tests.support.programs import DEFAULT_KUBECTL
+from tests.support.programs import DEFAULT_KUBECTL, HELM
 from tools.host_simulator import HostSimulator, PrivateNetwork
 
 type BuildServer = Callable[[Setup, Path], Server]
@@ -109,7 +109,8 @@ def main(arguments: list[str]) -> None:
     program = Path(os.environ.get("KUBE32_BIN", "")).absolute()
     if not (program.is_file() and os.access(program, os.X_OK)):
         parser.error("set KUBE32_BIN to the path of kube32's host simulator")
-    DEFAULT_KUBECTL.path()  # Install it while there is a network.
+    for client in (DEFAULT_KUBECTL, *HELM.values()):
+        client.path()  # Install it while there is a network.
     try:
         network = PrivateNetwork()
     except OSError as error:

@@ -41,6 +41,12 @@ class Response:
         except ValueError:
             return None
 
+    @property
+    def verdict(self) -> int:
+        """The code, except that the simulator's warning that real boards would reject the request counts as 422."""
+        is_warned = any("real boards would reject" in text for text in self.headers.get_all("Warning", []))
+        return 422 if is_warned else self.code
+
     def __getitem__(self, path: str) -> Any:
         return pick(self.body, path)
 

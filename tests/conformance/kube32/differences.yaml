@@ -14,6 +14,7 @@
       "terminating: slices": []
 
 - reason: The documentation says that a DaemonSet with another restart policy is rejected.
+  firmwares: ["baseline", "0.1"]
   facts:
     daemonsets.restart_policy:
       "Never, in a patch": 422
@@ -21,6 +22,7 @@
 - reason: >-
     The documentation says that quantities follow Kubernetes, which accepts a number. kube32 reads it as 0, and we warn
     about that.
+  firmwares: ["baseline", "0.1"]
   facts:
     scheduler.quantities:
       "request of 1024": "00000000001024-bytes"
@@ -33,8 +35,15 @@
     empty object mean the same.
   facts:
     scheduler.memory:
-      "a limit beside empty requests": ["0/1 nodes are available: 1 Insufficient memory."]
       "empty allocatable": ["a"]
+
+- reason: >-
+    The documentation says that limits and capacity stand in for missing requests and allocatable. Scripts that send an
+    empty object mean the same.
+  firmwares: ["baseline", "0.1"]
+  facts:
+    scheduler.memory:
+      "a limit beside empty requests": ["0/1 nodes are available: 1 Insufficient memory."]
 
 # We warn instead of imitating
 
@@ -42,11 +51,17 @@
   facts:
     warnings.missing_defaults:
       "describe panics without replicas": false
-      "exit code of rollout status": 0
     warnings.unnamed_port:
       "describe panics, unnamed": false
 
+- reason: Imitating this would only break kubectl, whereas our warning names the remedy.
+  firmwares: ["baseline", "0.1"]
+  facts:
+    warnings.missing_defaults:
+      "exit code of rollout status": 0
+
 - reason: Imitating this would lose or damage the user's objects. We act as Kubernetes does, and warn.
+  firmwares: ["baseline", "0.1"]
   facts:
     api.replacements:
       "pods in default after a PUT without the namespace": 0
@@ -104,8 +119,6 @@
       "a name in upper case": 422
       "a label with a space": 422
       "a number as a variable": 400
-      "negative replicas": 422
-      "another selector": 422
       "a Secret that is not in base64": 400
     scheduler.ignored_constraints:
       "twice example.com/fpga": [422, 422]
@@ -114,8 +127,16 @@
       "request of '1.1Ki'": 422
       "request of 'lots'": 400
       "request of '0x10'": 400
-      "request of '-1k'": 422
       "request of ''": 400
+
+- reason: We validate objects. kube32 stores almost anything, and reads a malformed quantity as it can.
+  firmwares: ["baseline", "0.1"]
+  facts:
+    api.validation:
+      "negative replicas": 422
+      "another selector": 422
+    scheduler.quantities:
+      "request of '-1k'": 422
 
 - reason: Without strict mode, we serve Kubernetes' API, with its admission, codes and defaults.
   mode: default
@@ -137,29 +158,39 @@
     api.stored_fields:
       "nodeName of an unschedulable pod": null
       "a Pod has": {"spec.restartPolicy": true}
-      "a Namespace has": {"metadata.labels": true}
       "a Service has": {"status": true}
       "a Deployment has": {"spec.strategy": true}
       "a Job has": {"spec.selector": true, "metadata.labels": true}
-      "a Scale has": {"metadata.uid": true, "metadata.resourceVersion": true, "status.selector": true}
       "Endpoints have a uid": true
-      "a create keeps uid and status": [false, false]
       "a review's response has a spec": true
     deployments.scaling:
       "generation after an annotation": 4
-    jobs.one_completion:
-      "lengths of a pod's labels": {"app": 4, "batch.kubernetes.io/controller-uid": 36, "batch.kubernetes.io/job-name": 4, "controller-uid": 36, "job-name": 4}
     kubelets.heartbeats:
       "the Lease has an owner": true
     kubelets.reported_fields:
       "unstartable: container": ["image", "name", "ready", "restartCount", "started", "state"]
 
+- reason: We fill in Kubernetes' defaults and metadata.
+  firmwares: ["baseline", "0.1"]
+  facts:
+    api.stored_fields:
+      "a Namespace has": {"metadata.labels": true}
+      "a Scale has": {"metadata.uid": true, "metadata.resourceVersion": true, "status.selector": true}
+      "a create keeps uid and status": [false, false]
+    jobs.one_completion:
+      "lengths of a pod's labels": {"app": 4, "batch.kubernetes.io/controller-uid": 36, "batch.kubernetes.io/job-name": 4, "controller-uid": 36, "job-name": 4}
+
 - reason: A write returns its new version, and one that changes nothing is not stored.
+  facts:
+    api.versions:
+      "a patch without a change advances the version": false
+
+- reason: A write returns its new version, and one that changes nothing is not stored.
+  firmwares: ["baseline", "0.1"]
   facts:
     api.versions:
       "a create returns a version": true
       "a patch returns the new version": true
-      "a patch without a change advances the version": false
 
 - reason: Updates and patches follow Kubernetes' rules, which protect the rest of the object.
   facts:
@@ -167,24 +198,42 @@
       "strategic, of a new variable": [200, ["old", "B", "A", "16Ki"]]
       "strategic, of a new container": [200, ["new", null], ["old", "A", "16Ki"]]
       "addresses after a strategic patch of another": 2
-      "a patch of the status cordons": false
     api.replacements:
       "PUT of a bound pod's manifest": 422
       "PUT of a missing Service": 201
-      "reordered keys replace the pods": false
-      "replicas after a PUT of the status with 2": 1
       "PUT of a Scale without replicas": 200
     kubectl.edits:
       "exit code of applying another finalizer": 0
       "a pod's node after replace": "a"
 
 - reason: Updates and patches follow Kubernetes' rules, which protect the rest of the object.
-  firmwares: ["0.1"]
+  firmwares: ["baseline", "0.1"]
+  facts:
+    api.patches:
+      "a patch of the status cordons": false
+    api.replacements:
+      "reordered keys replace the pods": false
+      "replicas after a PUT of the status with 2": 1
+
+- reason: Updates and patches follow Kubernetes' rules, which protect the rest of the object.
+  firmwares: ["0.1", "0.2"]
   facts:
     api.patches:
       "JSON Patch of a default": [200, ["old", "A", "16Ki"]]
 
 - reason: Deletions follow Kubernetes' rules, and return what its clients parse.
+  facts:
+    api.verbs:
+      "delete a Namespace": [200, "Namespace"]
+      "delete a Pod": [200, "Pod"]
+      "delete a Service": [200, "Service"]
+    api.watches:
+      "a pod's life, as its kubelet sees it": ["ADDED p", "MODIFIED p", "MODIFIED p", "MODIFIED p", "DELETED p"]
+    kubelets.python_models:
+      "delete a Service": "returns"
+
+- reason: Deletions follow Kubernetes' rules, and return what its clients parse.
+  firmwares: ["baseline", "0.1"]
   facts:
     api.deletions:
       "a finished pod": [200, "gone"]
@@ -193,32 +242,32 @@
       "a Node after a DELETE of its status": 200
       "the namespace default": 403
     api.verbs:
-      "delete a Namespace": [200, "Namespace"]
-      "delete a Pod": [200, "Pod"]
-      "delete a Service": [200, "Service"]
       "get, patch and delete a missing Lease": [404, 404, 404]
-    api.watches:
-      "a pod's life, as its kubelet sees it": ["ADDED p", "MODIFIED p", "MODIFIED p", "MODIFIED p", "DELETED p"]
     jobs.parallelism:
       "the Job is deleted: pods": {"a Pending v1 terminating": 2}
     kubectl.drain:
       "--disable-eviction deletes the pod": true
-    kubelets.python_models:
-      "delete a Service": "returns"
 
 - reason: Lists are sorted, pages are consistent, and selectors and log options are complete.
   facts:
     api.lists:
       "order of a list": ["cache", "db", "web-a", "web-b"]
-      "next page, after a deletion": ["web-a", "web-b"]
       "labels n>2": ["b"]
       "fields spec.unschedulable=false": ["a"]
     api.logs_and_metrics:
-      "log?tailLines=0": ""
-      "log?sinceTime=2100-01-01T00:00:00Z": ""
       "node metrics that match no label": 0
 
+- reason: Lists are sorted, pages are consistent, and selectors and log options are complete.
+  firmwares: ["baseline", "0.1"]
+  facts:
+    api.lists:
+      "next page, after a deletion": ["web-a", "web-b"]
+    api.logs_and_metrics:
+      "log?tailLines=0": ""
+      "log?sinceTime=2100-01-01T00:00:00Z": ""
+
 - reason: A deletion's event has the deletion's version, so a client can resume its watch there.
+  firmwares: ["baseline", "0.1"]
   facts:
     api.watch_after_deletion:
       "resume from DELETED": ["ADDED last"]
@@ -232,18 +281,27 @@
 
 - reason: We read every field of a protobuf body, and the legacy field path spec.host, as Kubernetes does.
   facts:
+    kubelets.variables:
+      "legacy-host": "Running ready"
+
+- reason: We read every field of a protobuf body, and the legacy field path spec.host, as Kubernetes does.
+  firmwares: ["baseline", "0.1"]
+  facts:
     api.protobuf_template:
       "keeps ownerReferences": true
       "keeps nodeSelector": true
       "keeps containers.0.env": true
-    kubelets.variables:
-      "legacy-host": "Running ready"
 
 - reason: kubectl prints what it would on Kubernetes.
   facts:
     kubectl.tables:
-      "columns of Jobs": ["NAME", "STATUS", "COMPLETIONS", "DURATION", "AGE"]
       "a cordon is shown": true
+
+- reason: kubectl prints what it would on Kubernetes.
+  firmwares: ["baseline", "0.1"]
+  facts:
+    kubectl.tables:
+      "columns of Jobs": ["NAME", "STATUS", "COMPLETIONS", "DURATION", "AGE"]
 
 - reason: kubectl prints what it would on Kubernetes.
   firmwares: ["baseline"]
@@ -272,6 +330,11 @@
       "the connection is closed": false
       "YAML is requested": "application/yaml"
       "an escape in a path": 200
+
+- reason: We speak all of HTTP and JSON, and answer in the format that is requested.
+  firmwares: ["baseline", "0.1"]
+  facts:
+    api.small_http_clients:
       "an escaped emoji survives": true
 
 - reason: We speak all of HTTP and JSON, and answer in the format that is requested.
@@ -306,16 +369,22 @@
       "/api/v1": ["configmaps", "endpoints", "events", "namespaces", "nodes", "nodes/proxy", "nodes/status", "pods", "pods/eviction", "pods/log", "pods/status", "secrets", "services"]
 
 - reason: Without strict mode, Endpoints have the target port, on which a test's program listens.
+  firmwares: ["0.1", "0.2"]
+  mode: default
+  facts:
+    endpoints.ports:
+      "numbered: Endpoints": ["8080/TCP: first ready"]
+      "numbered: slices": ["8080/TCP: first ready serving"]
+      "no-target: Endpoints": ["53/UDP 80/TCP: first ready"]
+      "no-target: slices": ["53/UDP 80/TCP: first ready serving"]
+
+- reason: Without strict mode, Endpoints have the target port, on which a test's program listens.
   firmwares: ["0.1"]
   mode: default
   facts:
     endpoints.ports:
       "named: Endpoints": ["8080/TCP: first ready, second ready", "9090/TCP: other ready", "no ports: portless ready"]
       "named: slices": ["8080/TCP: first ready serving, second ready serving", "9090/TCP: other ready serving", "no ports: portless ready serving"]
-      "numbered: Endpoints": ["8080/TCP: first ready"]
-      "numbered: slices": ["8080/TCP: first ready serving"]
-      "no-target: Endpoints": ["53/UDP 80/TCP: first ready"]
-      "no-target: slices": ["53/UDP 80/TCP: first ready serving"]
 
 - reason: >-
     Without strict mode, a node that does not renew its Lease stays failed, which shows a script's author the mistake.
@@ -323,10 +392,17 @@
   facts:
     node_lifecycle.report_without_renewal:
       "the node": {"conditions": ["Ready=Unknown NodeStatusUnknown"], "taints": ["node.kubernetes.io/unreachable:NoSchedule with timeAdded", "node.kubernetes.io/unreachable:NoExecute with timeAdded"]}
+
+- reason: >-
+    Without strict mode, a node that does not renew its Lease stays failed, which shows a script's author the mistake.
+  firmwares: ["baseline", "0.1"]
+  mode: default
+  facts:
+    node_lifecycle.report_without_renewal:
       "a new pod's node": null
 
 - reason: We add no timestamps to a script's conditions, so its author sees what the script has sent.
-  firmwares: ["0.1"]
+  firmwares: ["0.1", "0.2"]
   facts:
     strict_mode.scripted_statuses:
       "fields of its condition": ["reason", "status", "type"]
@@ -338,13 +414,14 @@
 
 - reason: >-
     A script that reports only a pod's phase is believed, and a pod whose phase is Unknown may still use its resources.
+  firmwares: ["baseline", "0.1"]
   facts:
     scheduler.unreported_pods:
       "Unknown": {"memory": false, "pins": false}
 
 - reason: >-
     A script that reports only a pod's phase is believed, and a pod whose phase is Unknown may still use its resources.
-  firmwares: ["0.1"]
+  firmwares: ["0.1", "0.2"]
   facts:
     scheduler.unreported_pods:
       "only a phase, node report": {"memory": false, "pins": true}
@@ -361,3 +438,90 @@
     node_lifecycle.restart:
       "a Lease": 200
       "a pod's Events": ["Normal Scheduled"]
+
+# What we leave out of release 0.2
+
+- reason: A Deployment's conditions and Events have Kubernetes' reasons and order. The counts are equal.
+  firmwares: ["0.2"]
+  facts:
+    deployments.creation_and_deletion:
+      "created: status": {"observedGeneration": 1, "replicas": 4, "unavailableReplicas": 4, "updatedReplicas": 4, "conditions": ["Available=False MinimumReplicasUnavailable", "Progressing=True ReplicaSetUpdated"]}
+      "1 of 4 ready: status": {"availableReplicas": 1, "observedGeneration": 1, "readyReplicas": 1, "replicas": 4, "unavailableReplicas": 3, "updatedReplicas": 4, "conditions": ["Available=False MinimumReplicasUnavailable", "Progressing=True ReplicaSetUpdated"]}
+      "2 of 4 ready: status": {"availableReplicas": 2, "observedGeneration": 1, "readyReplicas": 2, "replicas": 4, "unavailableReplicas": 2, "updatedReplicas": 4, "conditions": ["Available=False MinimumReplicasUnavailable", "Progressing=True ReplicaSetUpdated"]}
+      "3 of 4 ready: status": {"availableReplicas": 3, "observedGeneration": 1, "readyReplicas": 3, "replicas": 4, "unavailableReplicas": 1, "updatedReplicas": 4, "conditions": ["Available=True MinimumReplicasAvailable", "Progressing=True ReplicaSetUpdated"]}
+      "a pod is deleted: status": {"availableReplicas": 3, "observedGeneration": 1, "readyReplicas": 3, "replicas": 4, "terminatingReplicas": 1, "unavailableReplicas": 1, "updatedReplicas": 4, "conditions": ["Available=True MinimumReplicasAvailable", "Progressing=True NewReplicaSetAvailable"]}
+    deployments.scaling:
+      "scaled down: status": {"availableReplicas": 2, "observedGeneration": 2, "readyReplicas": 2, "replicas": 2, "terminatingReplicas": 2, "updatedReplicas": 2, "conditions": ["Available=True MinimumReplicasAvailable", "Progressing=True NewReplicaSetAvailable"]}
+      "scaled up: status": {"availableReplicas": 2, "observedGeneration": 3, "readyReplicas": 2, "replicas": 3, "unavailableReplicas": 1, "updatedReplicas": 3, "conditions": ["Progressing=True NewReplicaSetAvailable", "Available=False MinimumReplicasUnavailable"]}
+      "without replicas: status": {"observedGeneration": 1, "replicas": 1, "unavailableReplicas": 1, "updatedReplicas": 1, "conditions": ["Available=False MinimumReplicasUnavailable", "Progressing=True ReplicaSetUpdated"]}
+    deployments.rollout:
+      "no new pod is ready: status": {"availableReplicas": 3, "observedGeneration": 2, "readyReplicas": 3, "replicas": 4, "updatedReplicas": 1, "conditions": ["Available=True MinimumReplicasAvailable", "Progressing=True ReplicaSetUpdated"]}
+      "finished: status": {"availableReplicas": 3, "observedGeneration": 2, "readyReplicas": 3, "replicas": 3, "terminatingReplicas": 1, "updatedReplicas": 1, "conditions": ["Available=True MinimumReplicasAvailable", "Progressing=True ReplicaSetUpdated"]}
+      "Events": ["Normal ScalingReplicaSet"]
+    deployments.ignored_settings:
+      "paused: status": {"observedGeneration": 1, "unavailableReplicas": 2, "conditions": ["Progressing=Unknown DeploymentPaused", "Available=False MinimumReplicasUnavailable"]}
+      "paused, with a new template: status": {"observedGeneration": 2, "unavailableReplicas": 2, "conditions": ["Progressing=Unknown DeploymentPaused", "Available=False MinimumReplicasUnavailable"]}
+      "recreate, with a new template: status": {"observedGeneration": 2, "terminatingReplicas": 2, "unavailableReplicas": 2, "conditions": ["Progressing=True NewReplicaSetAvailable", "Available=False MinimumReplicasUnavailable"]}
+      "slow: status": {"observedGeneration": 1, "readyReplicas": 2, "replicas": 2, "unavailableReplicas": 2, "updatedReplicas": 2, "conditions": ["Available=False MinimumReplicasUnavailable", "Progressing=True ReplicaSetUpdated"]}
+      "slow, with a new template: status": {"observedGeneration": 2, "readyReplicas": 1, "replicas": 2, "terminatingReplicas": 1, "unavailableReplicas": 2, "updatedReplicas": 1, "conditions": ["Available=False MinimumReplicasUnavailable", "Progressing=True ReplicaSetUpdated"]}
+      "careful, with a new template: status": {"availableReplicas": 2, "observedGeneration": 2, "readyReplicas": 2, "replicas": 3, "updatedReplicas": 1, "conditions": ["Available=True MinimumReplicasAvailable", "Progressing=True ReplicaSetUpdated"]}
+    deployments.ownership:
+      "a pod has failed: status": {"observedGeneration": 1, "replicas": 2, "unavailableReplicas": 2, "updatedReplicas": 2, "conditions": ["Available=False MinimumReplicasUnavailable", "Progressing=True ReplicaSetUpdated"]}
+
+- reason: Kubernetes' controllers choose the hashes and labels of their pods.
+  firmwares: ["0.2"]
+  facts:
+    daemonsets.placement:
+      "lengths of a pod's labels": {"app": 5, "controller-revision-hash": 10, "pod-template-generation": 1}
+    deployments.creation_and_deletion:
+      "lengths in a pod's name": [3, 10, 5]
+      "lengths of a pod's labels": {"app": 3, "pod-template-hash": 10}
+
+- reason: We have neither WorkerCredentials, nor rules about HTTPS, nor 202 responses.
+  firmwares: ["0.2"]
+  facts:
+    release_api.tokens_and_held_deletions:
+      "a token over plain HTTP": 201
+      "a deletion that a finalizer holds": 200
+    strict_mode.served_resources:
+      "/apis/kube32.io/v1": ["checkpoints", "checkpoints/data", "checkpoints/status", "devices", "devices/activate", "devices/status", "firmwarerollouts"]
+
+- reason: kube32 serves nodes/proxy, but leaves it out of discovery.
+  firmwares: ["0.2"]
+  facts:
+    strict_mode.served_resources:
+      "/api/v1": ["configmaps", "endpoints", "events", "limitranges", "namespaces", "namespaces/finalize", "nodes", "nodes/proxy", "nodes/status", "persistentvolumeclaims", "persistentvolumeclaims/status", "pods", "pods/eviction", "pods/log", "pods/status", "resourcequotas", "resourcequotas/status", "secrets", "serviceaccounts", "serviceaccounts/token", "services"]
+
+- reason: Deletions follow Kubernetes' rules, and return what its clients parse.
+  firmwares: ["0.2"]
+  facts:
+    release_clients.python_workloads:
+      "delete persistent_volume_claim": "returns"
+      "delete resource_quota": "returns"
+
+- reason: Imitating this would only break Helm, whereas our warning names the remedy.
+  firmwares: ["0.2"]
+  facts:
+    release_clients.helm_with_a_plain_daemon_set:
+      "Helm 3 panics": false
+
+- reason: A script that registers its node as not ready gets a full Lease to start up.
+  firmwares: ["0.2"]
+  facts:
+    node_lifecycle.lease_durations:
+      "seconds until never-ready is Unknown": 5
+      "seconds until never-ready has NoSchedule": 5
+
+- reason: kube32's host simulator reports the system of its host, whereas we simulate boards.
+  firmwares: ["0.2"]
+  facts:
+    kubelets.warned_resources:
+      "linux": "0/2 nodes are available: 2 node(s) didn't match Pod's node affinity/selector."
+
+- reason: Without strict mode, Endpoints have the target port, on which a test's program listens.
+  firmwares: ["0.2"]
+  mode: default
+  facts:
+    endpoints.ports:
+      "named: Endpoints": ["8080/TCP: first ready, second ready", "9090/TCP: other ready"]
+      "named: slices": ["8080/TCP: first ready serving, second ready serving", "9090/TCP: other ready serving"]

@@ -1,7 +1,7 @@
 """Read the scheduler's decisions."""
 
 from kube32_sim.apimachinery.types import JsonObject
-from tests.conformance.kube32.objects import NODES, PODS, get_condition, get_node
+from tests.conformance.kube32.objects import NODES, PODS, get_condition, get_name, get_node
 from tests.conformance.kube32.server import Server
 
 
@@ -13,7 +13,11 @@ def describe_placement(pod: JsonObject) -> str | None:
 def place(server: Server, pod: JsonObject) -> str | int | None:
     """Create a pod, and return its placement in the response, or the code with which it was refused."""
     response = server.post(PODS, pod)
-    return describe_placement(response.body) if response.code == 201 else response.code
+    if response.verdict == 201:
+        return describe_placement(response.body)
+    if response.code == 201:  # Without strict mode, the simulator has only warned.
+        server.remove_pod(get_name(pod))
+    return response.verdict
 
 
 def note_placements(server: Server, label: str, nodes: list[JsonObject], *pods: JsonObject) -> None:

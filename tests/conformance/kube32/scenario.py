@@ -14,9 +14,9 @@ type Play = Callable[[Server], None]
 
 MODES: tuple[Mode, ...] = ("default", "strict")
 STRICT_ONLY: tuple[Mode, ...] = ("strict",)
+BEFORE_0_2 = ("baseline", "0.1")
+SINCE_0_2 = ("0.2",)
 _DEFAULT_SETUP = Setup()
-PARTLY_RECORDED = ("0.2",)
-"""The firmwares that have recordings only of the scenarios that name them."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -27,6 +27,7 @@ class Scenario:
     setup: Setup
     firmwares: tuple[str, ...] | None
     modes: tuple[Mode, ...]
+    is_slow: bool
 
     @property
     def topic(self) -> str:
@@ -37,14 +38,21 @@ class Scenario:
         return f"{self.topic}.{self.play.__name__}"
 
     def applies_to(self, firmware: str) -> bool:
-        return firmware not in PARTLY_RECORDED if self.firmwares is None else firmware in self.firmwares
+        return self.firmwares is None or firmware in self.firmwares
 
 
 def scenario(
-    setup: Setup = _DEFAULT_SETUP, *, firmwares: tuple[str, ...] | None = None, modes: tuple[Mode, ...] = MODES
+    setup: Setup = _DEFAULT_SETUP,
+    *,
+    firmwares: tuple[str, ...] | None = None,
+    modes: tuple[Mode, ...] = MODES,
+    is_slow: bool = False,
 ) -> Callable[[Play], Scenario]:
-    """Declare a scenario. By default, it applies to every firmware, with and without `--strict`."""
-    return lambda play: Scenario(play=play, setup=setup, firmwares=firmwares, modes=modes)
+    """Declare a scenario. By default, it applies to every firmware, with and without `--strict`.
+
+    A slow one is replayed only by `run.py test --all`.
+    """
+    return lambda play: Scenario(play=play, setup=setup, firmwares=firmwares, modes=modes, is_slow=is_slow)
 
 
 def list_scenarios(firmware: str) -> list[Scenario]:

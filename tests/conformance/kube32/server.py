@@ -70,8 +70,11 @@ class Server(Client, ABC):
         """Wait until the controllers have nothing left to do."""
 
     @abstractmethod
-    def expect_warning(self, response: Response, text: str) -> None:
-        """Check that the simulator has warned about a request. The scenario then notes whether the warning is true."""
+    def expect_warning(self, response: Response, text: str, *, firmwares: tuple[str, ...] | None = None) -> None:
+        """Check that the simulator has warned about a request. The scenario then notes whether the warning is true.
+
+        If `firmwares` is given, check that the other firmwares do not have the warning.
+        """
 
     def play(self, scenario: Callable[[Server], None]) -> Facts:
         self.start()

@@ -41,6 +41,10 @@ class Simulator(Server):
     def settle(self) -> None:
         self.wait(_SETTLING_SECONDS)
 
-    def expect_warning(self, response: Response, text: str) -> None:
+    def expect_warning(self, response: Response, text: str, *, firmwares: tuple[str, ...] | None = None) -> None:
         warnings = response.headers.get_all("Warning", [])
-        assert any(text in warning for warning in warnings), f"no warning about {text!r} among {warnings}"
+        is_warned = any(text in warning for warning in warnings)
+        if firmwares is None or self._options["firmware"] in firmwares:
+            assert is_warned, f"no warning about {text!r} among {warnings}"
+        else:
+            assert not is_warned, f"a needless warning about {text!r} among {warnings}"

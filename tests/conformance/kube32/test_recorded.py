@@ -16,8 +16,20 @@ CASES = [
 ]
 
 
+def is_slow(scenario, firmware, mode):
+    # Without `--strict`, a general scenario mostly repeats on a release what it shows on the baseline.
+    is_repeat = scenario.firmwares is None and len(scenario.modes) > 1 and mode == "default" and firmware != "baseline"
+    return scenario.is_slow or is_repeat
+
+
 @pytest.mark.parametrize(
-    ("scenario", "firmware", "mode"), CASES, ids=[f"{case.name}-{firmware}-{mode}" for case, firmware, mode in CASES]
+    ("scenario", "firmware", "mode"),
+    [
+        pytest.param(
+            case, *server, id="-".join([case.name, *server]), marks=pytest.mark.slow if is_slow(case, *server) else ()
+        )
+        for case, *server in CASES
+    ],
 )
 def test_simulator_gives_the_recorded_facts(scenario, firmware, mode, tmp_path):
     ours = Simulator(scenario.setup, tmp_path, firmware=firmware, mode=mode).play(scenario.play)

@@ -1,6 +1,7 @@
 """Act as the kubelets of a workload's pods, and describe what its controller has done."""
 
 from collections import Counter
+from operator import itemgetter
 from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
@@ -55,7 +56,7 @@ class Workload:
         self.server.note("lengths of a pod's labels", {key: len(labels[key]) for key in sorted(labels)})
         self.server.note("a pod's owners", owners)
         self.server.note("a pod's nodeSelector", pick(pod, "spec.nodeSelector"))
-        self.server.note("a pod's tolerations", pick(pod, "spec.tolerations"))
+        self.server.note("a pod's tolerations", sorted(pod["spec"]["tolerations"], key=itemgetter("key")))
 
     def report(self, state: PodState, count: int | None = None) -> None:
         """Report a state for all pods that can enter it, or for `count` of them."""

@@ -11,7 +11,8 @@ from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apis.sim import API_VERSION, PREFIX
 from kube32_sim.cli.arguments import COMMANDS, build_parser
 from kube32_sim.cli.arguments.parser import SERVER_LOOKUP_HELP
-from kube32_sim.features.strict.fields import FIELDS, POD_SPEC, Field, When
+from kube32_sim.features.strict.fields import FIELDS, POD_SPEC, Field, When, resolve_fields
+from kube32_sim.options import FIRMWARES
 from tests.support.documents import markdown_table
 from tests.support.fields import flatten
 
@@ -193,7 +194,7 @@ def list_field_tables() -> Iterator[tuple[list[str], list[list[str]]]]:
                 path: field for path, field in spec.items() if template.get(path) != field
             }
     for subject, fields in sections.items():
-        yield [f"Field of {subject}", "On a board", "Warning"], _group_fields(fields)
+        yield [f"Field of {subject}", "Before 0.2", "Warning", "In 0.2"], _group_fields(fields)
 
 
 def _strip_prefix(fields: dict[str, Field], prefix: str) -> dict[str, Field]:
@@ -202,11 +203,13 @@ def _strip_prefix(fields: dict[str, Field], prefix: str) -> dict[str, Field]:
 
 def _group_fields(fields: dict[str, Field]) -> list[list[str]]:
     """Return one row for each group of fields with the same description. Those with a warning come first."""
-    groups: dict[tuple[str, str], list[str]] = {}
+    groups: dict[tuple[str, str, str], list[str]] = {}
+    latest = flatten(resolve_fields(fields, FIRMWARES["0.2"]))
     for path, field in fields.items():
         description = " ".join(f"{_capitalize(text)}." for text in (field.effect, field.remedy) if text)
+        change = "Same" if latest[path].effect == field.effect else _capitalize(latest[path].effect)
         warning = _capitalize(field.other_warning) or WARNING_TIMES[field.when]
-        groups.setdefault((description, warning), []).append(f"`{path}`")
+        groups.setdefault((description, warning, change), []).append(f"`{path}`")
     rows = [[", ".join(names), *cells] for cells, names in groups.items()]
     return sorted(rows, key=lambda row: row[2] == WARNING_TIMES[When.NEVER])
 

@@ -3,7 +3,7 @@
 from kube32_sim.apimachinery.types import JsonObject
 from tests.conformance.kube32.client import pick
 from tests.conformance.kube32.objects import NODES, PODS, container, get_condition, manifest, pod
-from tests.conformance.kube32.scenario import STRICT_ONLY, scenario
+from tests.conformance.kube32.scenario import SINCE_0_2, STRICT_ONLY, scenario
 from tests.conformance.kube32.scenarios.kubelets import (
     FIRST_NODE,
     MEMORY,
@@ -15,7 +15,6 @@ from tests.conformance.kube32.scenarios.kubelets import (
 )
 from tests.conformance.kube32.server import Server
 
-SINCE_0_2 = ("0.2",)
 WITHOUT_HANDLER = "wasm://embedded/tessera-hud"
 
 

@@ -5,7 +5,7 @@ from typing import Any
 from kube32_sim.apimachinery.types import JsonObject
 from tests.conformance.kube32.objects import NAMESPACES, NODES, PODS, container, get_node, manifest, node, pod
 from tests.conformance.kube32.placement import describe_placement
-from tests.conformance.kube32.scenario import scenario
+from tests.conformance.kube32.scenario import SINCE_0_2, scenario
 from tests.conformance.kube32.server import Server
 
 CLAIMS = f"{NAMESPACES}/default/persistentvolumeclaims"
@@ -35,7 +35,7 @@ def wait_for_placement(server: Server, body: JsonObject) -> str | None:
     return server.wait_for(lambda: describe_placement(server.get_pod(body["metadata"]["name"])))
 
 
-@scenario(firmwares=("0.2",))
+@scenario(firmwares=SINCE_0_2)
 def binding(server: Server) -> None:
     server.create(NODES, board("a", "flash"), board("b", "flash"))
     server.create(CLAIMS, claim("data"))
@@ -55,7 +55,7 @@ def binding(server: Server) -> None:
     server.note("pod after a cordon", wait_for_placement(server, writer("third", "data")))
 
 
-@scenario(firmwares=("0.2",))
+@scenario(firmwares=SINCE_0_2)
 def unusable_claims(server: Server) -> None:
     server.create(NODES, board("a", "flash"))
     server.note("missing claim", wait_for_placement(server, writer("early", "late")))
@@ -69,7 +69,7 @@ def unusable_claims(server: Server) -> None:
     server.note("once the first has ended", server.wait_for(lambda: get_node(server.get_pod("next"))))
 
 
-@scenario(firmwares=("0.2",))
+@scenario(firmwares=SINCE_0_2)
 def kinds_of_storage(server: Server) -> None:
     wants_card = {"hardware.kube32.io/sd": "1"}
     server.create(NODES, board("a", "flash"))
@@ -84,7 +84,7 @@ def kinds_of_storage(server: Server) -> None:
     server.note("its medium", server.get(f"{CLAIMS}/card")["metadata.annotations"]["kube32.io/volume-medium"])
 
 
-@scenario(firmwares=("0.2",))
+@scenario(firmwares=SINCE_0_2)
 def node_without_storage(server: Server) -> None:
     server.create(NODES, board("a", None))
     server.create(CLAIMS, claim("any"), claim("card", storageClassName="kube32-sd"))

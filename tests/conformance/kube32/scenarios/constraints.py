@@ -3,11 +3,23 @@
 from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
-from tests.conformance.kube32.objects import ECHO, container, node, pod
+from tests.conformance.kube32.objects import (
+    DEPLOYMENTS,
+    ECHO,
+    NODES,
+    SERVICES,
+    container,
+    get_node,
+    node,
+    pod,
+    service,
+    workload,
+)
 from tests.conformance.kube32.placement import note_placements
-from tests.conformance.kube32.scenario import scenario
+from tests.conformance.kube32.scenario import SINCE_0_2, scenario
 from tests.conformance.kube32.scenarios.random_constraints import DIGESTS, MODULE_BYTES, REQUIRED
 from tests.conformance.kube32.server import WITHOUT_RETRIES, Server
+from tests.conformance.kube32.workloads import Workload
 
 BOARD = {"memory": "4Mi", "cpu": "2", "esp32.io/gpio": "8", "esp32.io/i2c": "2", "esp32.io/uart": "2"}
 TAINT = {"key": "lab", "value": "wet", "effect": "NoSchedule"}
@@ -26,7 +38,7 @@ def web_pod(name: str, **spec: Any) -> JsonObject:
     return pod(name, metadata={"labels": {"app": "web"}}, **spec)
 
 
-@scenario(WITHOUT_RETRIES, firmwares=("0.2",))
+@scenario(WITHOUT_RETRIES, firmwares=SINCE_0_2)
 def order_of_filters(server: Server) -> None:
     chosen = {"use": "yes"}
     down = {"conditions": [{"type": "Ready", "status": "False"}]}
@@ -51,7 +63,7 @@ def order_of_filters(server: Server) -> None:
     note_placements(server, "pod affinity by topology key", room, web_pod("p"), web_pod("q", affinity=both))
 
 
-@scenario(WITHOUT_RETRIES, firmwares=("0.2",))
+@scenario(WITHOUT_RETRIES, firmwares=SINCE_0_2)
 def cpu(server: Server) -> None:
     board = [node("a", BOARD)]
     note_placements(server, "750m each", board, *(pod(name, {"cpu": "750m"}) for name in "pqr"))
@@ -59,7 +71,7 @@ def cpu(server: Server) -> None:
     note_placements(server, "node without CPU", [node("a")], pod("p", {"cpu": "1m"}), pod("q"))
 
 
-@scenario(WITHOUT_RETRIES, firmwares=("0.2",))
+@scenario(WITHOUT_RETRIES, firmwares=SINCE_0_2)
 def named_hardware(server: Server) -> None:
     board = [node("a", BOARD)]
     pin = pod("holder", {"esp32.io/gpio-4": "1"})
@@ -77,7 +89,7 @@ def named_hardware(server: Server) -> None:
     note_placements(server, "bus before a device", board, whole_bus, devices[0])
 
 
-@scenario(WITHOUT_RETRIES, firmwares=("0.2",))
+@scenario(WITHOUT_RETRIES, firmwares=SINCE_0_2)
 def ranks(server: Server) -> None:
     disliked = [{"key": "old", "effect": "PreferNoSchedule"}]
     nodes = [
@@ -89,3 +101,18 @@ def ranks(server: Server) -> None:
     ranked = annotate(pod("r"), "prefer-nodes", "gone,, room = 1,best")
     other_build = pod("s", containers=[container(image=f"{ECHO}@sha256:{DIGESTS[1]}")])
     note_placements(server, "score, module and preference", nodes, on_card, pod("q"), ranked, other_build)
+
+
+@scenario(WITHOUT_RETRIES, firmwares=SINCE_0_2)
+def anti_affinity_of_another_pod(server: Server) -> None:
+    same_host = {"topologyKey": "kubernetes.io/hostname", "labelSelector": WEB}
+    loner = pod("loner", affinity={"podAntiAffinity": {REQUIRED: [same_host]}})
+    note_placements(server, "placements", [node()], loner, web_pod("p"), pod("q"))
+
+
+@scenario(firmwares=SINCE_0_2)
+def no_default_spreading(server: Server) -> None:
+    server.create(NODES, node("large", {"memory": "4Mi"}), node("small", {"memory": "256Ki"}))
+    server.create(SERVICES, service("web", {"app": "web"}))
+    web = Workload(server, DEPLOYMENTS, workload("Deployment", "web", replicas=4))
+    server.note("nodes", [get_node(each) for each in web.list_pods()])

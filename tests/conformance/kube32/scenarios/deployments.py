@@ -15,7 +15,7 @@ from tests.conformance.kube32.objects import (
     pod,
     workload,
 )
-from tests.conformance.kube32.scenario import scenario
+from tests.conformance.kube32.scenario import BEFORE_0_2, scenario
 from tests.conformance.kube32.server import Server, Setup
 from tests.conformance.kube32.workloads import Workload, describe_pod
 
@@ -51,7 +51,6 @@ def scaling(server: Server) -> None:
     server.note("read the scale", [scale["kind"], scale["spec.replicas"], scale["status.replicas"]])
     server.note("patch the scale", server.patch(f"{web.path}/scale", {"spec": {"replicas": 2}})["spec.replicas"])
     web.note("scaled down")
-    server.note("which pods go, if the second is unready", [is_terminating(each) for each in web.list_pods()])
     web.finish_deletions()
     server.settle()
     three = manifest("Scale", "web", apiVersion="autoscaling/v1", spec={"replicas": 3})
@@ -64,6 +63,17 @@ def scaling(server: Server) -> None:
     server.note("generation after an annotation", server.get(web.path)["metadata.generation"])
     create_deployment(server, "unset").note("without replicas")
     create_deployment(server, "zero", replicas=0).note("no replicas")
+
+
+@scenario(firmwares=BEFORE_0_2)
+def order_of_deletion(server: Server) -> None:
+    """Release 0.2 goes by age instead of by name, so its answer depends on the pods' random names."""
+    server.create(NODES, node())
+    web = create_deployment(server, replicas=4)
+    web.report("ready")
+    server.report(get_name(web.list_pods()[1]), "unready")
+    web.patch_spec(replicas=2)
+    server.note("which pods go, if the second is unready", [is_terminating(each) for each in web.list_pods()])
 
 
 @scenario()
@@ -113,6 +123,7 @@ def rollout(server: Server) -> None:
 
 @scenario()
 def ignored_settings(server: Server) -> None:
+    """Only release 0.2 honors these."""
     server.create(NODES, node())
     settings: dict[str, dict[str, Any]] = {
         "paused": {"paused": True},

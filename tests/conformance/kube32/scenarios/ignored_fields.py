@@ -21,7 +21,7 @@ from tests.conformance.kube32.objects import (
     workload,
 )
 from tests.conformance.kube32.placement import describe_placement
-from tests.conformance.kube32.scenario import STRICT_ONLY, scenario
+from tests.conformance.kube32.scenario import BEFORE_0_2, STRICT_ONLY, scenario
 from tests.conformance.kube32.scenarios.endpoints import WEB, add_pod, note_endpoints
 from tests.conformance.kube32.server import WITHOUT_RETRIES, Server
 from tests.conformance.kube32.workloads import Workload
@@ -30,7 +30,7 @@ DRY_RUN = "?dryRun=All"
 
 
 def create_warned_workload(server: Server, collection: str, body: JsonObject, *, warning: str) -> Workload:
-    server.expect_warning(server.post(collection + DRY_RUN, body), warning)
+    server.expect_warning(server.post(collection + DRY_RUN, body), warning, firmwares=BEFORE_0_2)
     return Workload(server, collection, body)
 
 
@@ -56,14 +56,14 @@ def own_taint(server: Server) -> None:
     server.create(NODES, node())
     server.create(PODS, pod())
     response = server.patch(f"{NODES}/a", {"spec": {"taints": [{"key": "mine", "effect": "NoExecute"}]}})
-    server.expect_warning(response, "evicts no pods")
+    server.expect_warning(response, "evicts no pods", firmwares=BEFORE_0_2)
     server.settle()
     stored = server.get_pod("p")
     server.note("the pod's node", get_node(stored))
     server.note("the pod is terminating", is_terminating(stored))
 
 
-@scenario(modes=STRICT_ONLY)
+@scenario(firmwares=BEFORE_0_2, modes=STRICT_ONLY)
 def job_fields(server: Server) -> None:
     server.create(NODES, node())
 

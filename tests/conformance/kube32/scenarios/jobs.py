@@ -75,6 +75,7 @@ def default_backoff_limit(server: Server) -> None:
 
 @scenario()
 def ignored_settings(server: Server) -> None:
+    """Only release 0.2 honors these."""
     server.create(NODES, node())
     settings: dict[str, dict[str, Any]] = {
         "suspended": {"suspend": True},

@@ -26,7 +26,7 @@ from tests.conformance.kube32.objects import (
     workload,
 )
 from tests.conformance.kube32.placement import describe_placement
-from tests.conformance.kube32.scenario import STRICT_ONLY, scenario
+from tests.conformance.kube32.scenario import BEFORE_0_2, STRICT_ONLY, scenario
 from tests.conformance.kube32.server import Server, Setup
 from tests.conformance.kube32.wasm import build_module
 
@@ -69,6 +69,9 @@ def run_pod(server: Server, body: JsonObject, *, warning: str | None = None) -> 
 
 def note_outcome(server: Server, body: JsonObject, *, warning: str | None = None) -> None:
     """Run a pod, note its outcome, and delete it to make room for the next."""
+    if server.post(f"{PODS}?dryRun=All", body).verdict == 422:
+        server.note(get_name(body), 422)
+        return
     path = f"{PODS}/{get_name(body)}"
     server.note(get_name(body), describe_outcome(run_pod(server, body, warning=warning)))
     server.delete(path)
@@ -120,14 +123,19 @@ def ignored_fields(server: Server) -> None:
         "initContainers": echo_pod("init-container", initContainers=[missing]),
         "activeDeadlineSeconds": echo_pod("deadline", activeDeadlineSeconds=1),
         "readinessGates": echo_pod("readiness-gate", readinessGates=[{"conditionType": "example.com/gate"}]),
-        "readinessProbe": echo_pod("probes", container(MEMORY, readinessProbe=probe, livenessProbe=probe)),
         "lifecycle": echo_pod("hook", container(MEMORY, lifecycle=hook)),
         "without arguments": echo_pod("command", container(MEMORY, command=["false"])),
-        "skips every volume": echo_pod("volume", volumes=[volume]),
         "never starts this pod": echo_pod("resource-field", container(MEMORY, env=[limit])),
     }
     for warning, body in pods_by_warning.items():
         note_outcome(server, body, warning=warning)
+    pods_by_early_warning = {
+        "readinessProbe": echo_pod("probes", container(MEMORY, readinessProbe=probe, livenessProbe=probe)),
+        "skips every volume": echo_pod("volume", volumes=[volume]),
+    }
+    for warning, body in pods_by_early_warning.items():
+        server.expect_warning(server.post(f"{PODS}?dryRun=All", body), warning, firmwares=BEFORE_0_2)
+        note_outcome(server, body)
 
 
 @scenario(WITH_KUBELETS, modes=STRICT_ONLY)
@@ -224,7 +232,7 @@ def images(server: Server) -> None:
         note_outcome(server, inline_pod(name, module_data, restartPolicy="Never", **ON_FIRST_NODE))
 
 
-@scenario(WITH_KUBELETS, firmwares=("baseline", "0.1"), modes=STRICT_ONLY)
+@scenario(WITH_KUBELETS, firmwares=BEFORE_0_2, modes=STRICT_ONLY)
 def unreleased_function(server: Server) -> None:
     wait_for_nodes(server)
     body = inline_pod("caller", build_module(calls="k32_need", arguments=2), restartPolicy="Never", **ON_FIRST_NODE)
@@ -251,7 +259,7 @@ def reported_fields(server: Server) -> None:
     server.note("nodeInfo", sorted(node["status"]["nodeInfo"]))
     server.note("a node's Ready condition", sorted(get_condition(node, "Ready")))
     unconfigured = container(MEMORY, envFrom=[{"configMapRef": {"name": "missing"}}])
-    absent = container(MEMORY, image="wasm://embedded/missing")
+    absent = container(MEMORY, image="wasm://sd/missing")
     for body in (echo_pod("running"), echo_pod("unconfigured", unconfigured), echo_pod("unstartable", absent)):
         name, status = get_name(body), run_pod(server, body)["status"]
         server.note(f"{name}: status", sorted(status))

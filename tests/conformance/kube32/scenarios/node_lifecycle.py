@@ -138,7 +138,7 @@ def tolerations(server: Server) -> None:
 
 @scenario(QUICK_FAILURES)
 def eviction(server: Server) -> None:
-    add_live_node(server, "a", taints=[{"key": "mine", "effect": "NoExecute"}])
+    add_live_node(server, "a")
     impatient = {"tolerations": [tolerate(STEP)]}
     names = ["running", "pending", "succeeded", "failed", "terminating"]
     server.create(PODS, pod("patient"), *(pod(name, tolerations=[tolerate(STEP)]) for name in names))

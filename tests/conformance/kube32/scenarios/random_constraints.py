@@ -16,7 +16,7 @@ from tests.conformance.kube32.objects import (
     pod_status,
 )
 from tests.conformance.kube32.placement import describe_placement
-from tests.conformance.kube32.scenario import scenario
+from tests.conformance.kube32.scenario import SINCE_0_2, scenario
 from tests.conformance.kube32.scenarios.random_decisions import DECISIONS_PER_CLUSTER, draw_allocatable
 from tests.conformance.kube32.server import NEVER, WITHOUT_RETRIES, Server
 
@@ -241,6 +241,6 @@ def play_random_constraints(server: Server, seeds: Iterable[int]) -> None:
         server.clear()
 
 
-@scenario(WITHOUT_RETRIES, firmwares=("0.2",))
+@scenario(WITHOUT_RETRIES, firmwares=SINCE_0_2)
 def seeded_clusters(server: Server) -> None:
     play_random_constraints(server, seeds=range(10))

@@ -6,7 +6,7 @@ from random import Random
 from kube32_sim.apimachinery.types import JsonObject
 from tests.conformance.kube32.objects import ECHO, NODES, PERIPHERALS, PODS, Amounts, PodState, container, node, pod
 from tests.conformance.kube32.placement import place
-from tests.conformance.kube32.scenario import scenario
+from tests.conformance.kube32.scenario import BEFORE_0_2, scenario
 from tests.conformance.kube32.server import WITHOUT_RETRIES, Server
 
 DECISIONS_PER_CLUSTER = 10
@@ -90,6 +90,7 @@ def play_random_clusters(server: Server, seeds: Iterable[int]) -> None:
                 change_something(server, random, nodes, unfinished_pods)
 
 
-@scenario(WITHOUT_RETRIES)
+@scenario(WITHOUT_RETRIES, firmwares=BEFORE_0_2)
 def seeded_clusters(server: Server) -> None:
+    """`random_constraints` draws the clusters for release 0.2."""
     play_random_clusters(server, seeds=range(20))

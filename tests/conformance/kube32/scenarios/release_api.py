@@ -53,11 +53,12 @@ from tests.conformance.kube32.release_objects import (
     role_binding,
     stateful_set,
 )
-from tests.conformance.kube32.scenario import STRICT_ONLY, scenario
+from tests.conformance.kube32.scenario import SINCE_0_2, STRICT_ONLY, scenario
+from tests.conformance.kube32.scenarios.strict_mode import ROLLOUTS, add_updated_node, rollout
 from tests.conformance.kube32.server import WITHOUT_RETRIES, Server, Setup
 
-RELEASES = ("0.2",)
 APPLY = "application/apply-patch+yaml"
+PSRAM = "esp32.io/psram"
 HOLD = ["example.com/hold"]
 # We leave out the credentials of workers, and kube32 serves the proxy without listing it.
 UNCOMPARED_RESOURCES = {"workercredentials", "nodes/proxy"}
@@ -88,7 +89,7 @@ def list_managers(response: Response) -> list[str]:
     return sorted(f"{entry['manager']} {entry['operation']}" for entry in response["metadata.managedFields"] or ())
 
 
-@scenario(Setup(has_kubelets=True), firmwares=RELEASES, modes=STRICT_ONLY)
+@scenario(Setup(has_kubelets=True), firmwares=SINCE_0_2, modes=STRICT_ONLY)
 def versions(server: Server) -> None:
     version = server.get("/version")
     server.note("gitVersion", version["gitVersion"])
@@ -99,7 +100,7 @@ def versions(server: Server) -> None:
     server.note("osImage names the release", "0.2.0" in pick(board, "status.nodeInfo.osImage"))
 
 
-@scenario(WITHOUT_RETRIES, firmwares=RELEASES, modes=STRICT_ONLY)
+@scenario(WITHOUT_RETRIES, firmwares=SINCE_0_2, modes=STRICT_ONLY)
 def discovery(server: Server) -> None:
     groups = [version["groupVersion"] for group in server.get("/apis")["groups"] for version in group["versions"]]
     for group in sorted({"v1", *groups} - {"sim.kube32.io/v1alpha1"}):
@@ -119,7 +120,7 @@ def discovery(server: Server) -> None:
     server.note("SelfSubjectReview", server.post("/apis/authentication.k8s.io/v1/selfsubjectreviews", review).code)
 
 
-@scenario(WITHOUT_RETRIES, firmwares=RELEASES, modes=STRICT_ONLY)
+@scenario(WITHOUT_RETRIES, firmwares=SINCE_0_2, modes=STRICT_ONLY)
 def kinds(server: Server) -> None:
     for path, sample in SAMPLES.items():
         codes = {
@@ -137,7 +138,7 @@ def kinds(server: Server) -> None:
         server.note(sample["kind"], codes)
 
 
-@scenario(firmwares=RELEASES, modes=STRICT_ONLY)
+@scenario(firmwares=SINCE_0_2, modes=STRICT_ONLY)
 def objects_of_controllers(server: Server) -> None:
     server.create(DEPLOYMENTS, workload("Deployment", "web", replicas=1))
     server.create(STATEFUL_SETS, stateful_set("db", replicas=0))
@@ -154,7 +155,7 @@ def objects_of_controllers(server: Server) -> None:
         server.note(kind, codes)
 
 
-@scenario(WITHOUT_RETRIES, firmwares=RELEASES, modes=STRICT_ONLY)
+@scenario(WITHOUT_RETRIES, firmwares=SINCE_0_2, modes=STRICT_ONLY)
 def server_side_apply(server: Server) -> None:
     def settings(value: str) -> JsonObject:
         return config_map("c") | {"data": {"key": value}}
@@ -179,7 +180,7 @@ def server_side_apply(server: Server) -> None:
     server.note("a subresource", server.patch(f"{PODS}/p/status?fieldManager=a", pod(), APPLY).code)
 
 
-@scenario(WITHOUT_RETRIES, firmwares=RELEASES)
+@scenario(WITHOUT_RETRIES, firmwares=SINCE_0_2)
 def quotas_and_limit_ranges(server: Server) -> None:
     defaults = {"default": {"memory": "64Ki"}, "defaultRequest": {"memory": "32Ki"}, "max": {"memory": "128Ki"}}
     server.create(LIMIT_RANGES, limit_range("sizes", **defaults))
@@ -193,7 +194,48 @@ def quotas_and_limit_ranges(server: Server) -> None:
     server.note("a counted kind", server.post(SECRETS, manifest("Secret", "s")).code)
 
 
-@scenario(WITHOUT_RETRIES, firmwares=RELEASES, modes=STRICT_ONLY)
+@scenario(WITHOUT_RETRIES, firmwares=SINCE_0_2)
+def limit_ranges_of_psram(server: Server) -> None:
+    memory = {"memory": "16Ki"}
+    ranges = {
+        "a pod's maximum": {"type": "Pod", "max": {PSRAM: "64Ki"}},
+        "a pod's minimum": {"type": "Pod", "min": {PSRAM: "64Ki"}},
+        "a container's maximum": {"type": "Container", "max": {PSRAM: "64Ki"}},
+        "a maximum in the other spelling": {"type": "Container", "max": {"esp.io/psram": "64Ki"}},
+    }
+    pods = {
+        "none": pod("p", memory),
+        "a small request": pod("p", {PSRAM: "32Ki", **memory}),
+        "a large request": pod("p", {PSRAM: "128Ki", **memory}),
+        "a small limit": pod("p", limits={PSRAM: "32Ki"}),
+        "a large request in the other spelling": pod("p", {"esp.io/psram": "128Ki", **memory}),
+    }
+    for label, limit in ranges.items():
+        server.create(LIMIT_RANGES, manifest("LimitRange", "psram", spec={"limits": [limit]}))
+        server.note(label, {name: server.post(f"{PODS}?dryRun=All", body).code for name, body in pods.items()})
+        server.delete(f"{LIMIT_RANGES}/psram")
+
+
+@scenario(firmwares=SINCE_0_2)
+def quotas_of_hardware(server: Server) -> None:
+    hard = {"requests.esp32.io/gpio": "3", "requests.esp32.io/i2c": "1", "requests.esp.io/psram": "64Ki"}
+    server.create(QUOTAS, quota("hardware", {"requests.memory": "1Mi", **hard}))
+    requests = {
+        "named-pins": {"esp32.io/gpio-4": "1", "esp32.io/gpio-input-5": "1", "esp32.io/gpio-6": "0"},
+        "two-more-pins": {"esp32.io/gpio": "2"},
+        "one-more-pin": {"esp.io/gpio": "1"},
+        "named-bus": {"esp32.io/i2c-bus-0": "1"},
+        "another-bus": {"esp32.io/i2c-bus-1": "1"},
+        "psram": {PSRAM: "48Ki"},
+        "more-psram": {PSRAM: "48Ki"},
+    }
+    for name, amounts in requests.items():
+        server.note(name, server.post(PODS, pod(name, {"memory": "16Ki", **amounts})).code)
+    server.wait(15)  # kube32 refreshes a quota's status at intervals.
+    server.note("used", server.get(f"{QUOTAS}/hardware")["status.used"])
+
+
+@scenario(WITHOUT_RETRIES, firmwares=SINCE_0_2, modes=STRICT_ONLY)
 def stale_writes(server: Server) -> None:
     for path, body in ((CONFIG_MAPS, config_map("x")), (LEASES, lease("x")), (DEPLOYMENTS, SAMPLES[DEPLOYMENTS])):
         server.create(path, body)
@@ -205,7 +247,7 @@ def stale_writes(server: Server) -> None:
         server.note(f"{stale['kind']}: second create, stale PUT, PUT without a version", codes)
 
 
-@scenario(firmwares=RELEASES, modes=STRICT_ONLY)
+@scenario(firmwares=SINCE_0_2, modes=STRICT_ONLY)
 def namespaces_and_finalizers(server: Server) -> None:
     maps = f"{NAMESPACES}/team/configmaps"
     server.note("create in a missing namespace", server.post(maps, config_map("c")).code)
@@ -220,7 +262,7 @@ def namespaces_and_finalizers(server: Server) -> None:
     server.note("gone without the finalizer", server.wait_for(lambda: server.get(f"{NAMESPACES}/team").code == 404))
 
 
-@scenario(WITHOUT_RETRIES, firmwares=RELEASES, modes=STRICT_ONLY)
+@scenario(WITHOUT_RETRIES, firmwares=SINCE_0_2, modes=STRICT_ONLY)
 def lost_oddities(server: Server) -> None:
     server.create(CONFIG_MAPS, config_map("c"))
     since = server.get(CONFIG_MAPS)["metadata.resourceVersion"]
@@ -246,7 +288,7 @@ def lost_oddities(server: Server) -> None:
     server.note("it evicts", is_terminating(server.get_pod("p")))
 
 
-@scenario(WITHOUT_RETRIES, firmwares=RELEASES, modes=STRICT_ONLY)
+@scenario(WITHOUT_RETRIES, firmwares=SINCE_0_2, modes=STRICT_ONLY)
 def kept_oddities(server: Server) -> None:
     server.note("ServiceAccounts", server.list_items(SERVICE_ACCOUNTS))
     server.note("a pod's account", server.post(PODS, pod())["spec.serviceAccountName"])
@@ -259,7 +301,7 @@ def kept_oddities(server: Server) -> None:
     server.note("cluster IP", server.post(SERVICES, service("web", {"app": "web"}))["spec.clusterIP"])
 
 
-@scenario(firmwares=RELEASES, modes=STRICT_ONLY)
+@scenario(firmwares=SINCE_0_2, modes=STRICT_ONLY)
 def cascading_deletion(server: Server) -> None:
     server.create(NODES, node())
     owners = {
@@ -287,7 +329,7 @@ def cascading_deletion(server: Server) -> None:
     server.note("an owned ConfigMap", server.get(f"{CONFIG_MAPS}/owned").code)
 
 
-@scenario(firmwares=RELEASES, modes=STRICT_ONLY)
+@scenario(firmwares=SINCE_0_2, modes=STRICT_ONLY)
 def kubectl_rollout(server: Server) -> None:
     kubectl = server.build_kubectl()
     server.create(NODES, node())
@@ -316,7 +358,7 @@ def kubectl_rollout(server: Server) -> None:
     server.note("replicas", server.get(f"{DEPLOYMENTS}/web")["spec.replicas"])
 
 
-@scenario(WITHOUT_RETRIES, firmwares=RELEASES, modes=STRICT_ONLY)
+@scenario(WITHOUT_RETRIES, firmwares=SINCE_0_2, modes=STRICT_ONLY)
 def kubectl_with_protobuf(server: Server) -> None:
     kubectl = server.build_kubectl()
     for command in (
@@ -328,3 +370,23 @@ def kubectl_with_protobuf(server: Server) -> None:
         "create rolebinding r --role=r --serviceaccount=default:s",
     ):
         server.note(command, kubectl(*command.split()))
+
+
+@scenario(firmwares=SINCE_0_2, modes=STRICT_ONLY)
+def concurrent_rollouts(server: Server) -> None:
+    add_updated_node(server, "Verifying")
+    server.create(ROLLOUTS, rollout("first"))
+    server.wait(3)
+    server.note("while another has not finished", server.post(ROLLOUTS, rollout("second")).code)
+    server.delete(f"{ROLLOUTS}/first")
+    server.note("after its deletion", server.post(ROLLOUTS, rollout("second")).code)
+
+
+@scenario(WITHOUT_RETRIES, firmwares=SINCE_0_2, modes=STRICT_ONLY)
+def tokens_and_held_deletions(server: Server) -> None:
+    server.create(SERVICE_ACCOUNTS, manifest("ServiceAccount", "robot"))
+    request = manifest("TokenRequest", "robot", apiVersion="authentication.k8s.io/v1", spec={})
+    server.note("a token over plain HTTP", server.post(f"{SERVICE_ACCOUNTS}/robot/token", request).code)
+    server.create(CONFIG_MAPS, config_map("held", finalizers=HOLD))
+    server.note("a deletion that a finalizer holds", server.delete(f"{CONFIG_MAPS}/held").code)
+    server.note("the object is terminating", is_terminating(server.get(f"{CONFIG_MAPS}/held").body))

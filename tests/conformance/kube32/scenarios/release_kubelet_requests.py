@@ -3,10 +3,9 @@
 from kube32_sim.apimachinery.types import JsonObject
 from tests.conformance.kube32.client import JSON, Response
 from tests.conformance.kube32.objects import NODES, PODS, get_condition, node, pod, pod_status
-from tests.conformance.kube32.scenario import STRICT_ONLY, scenario
+from tests.conformance.kube32.scenario import SINCE_0_2, STRICT_ONLY, scenario
 from tests.conformance.kube32.server import WITHOUT_RETRIES, Server
 
-RELEASES = ("0.2",)
 OTHER_UID = "00000000-0000-4000-8000-000000000000"
 READY = pod_status("ready", "192.0.2.1")
 
@@ -25,7 +24,7 @@ def confirm_stop(server: Server, name: str, node_name: str, uid: str) -> Respons
     return server.delete(f"{PODS}/{name}?gracePeriodSeconds=0&nodeName={node_name}", {"preconditions": {"uid": uid}})
 
 
-@scenario(WITHOUT_RETRIES, firmwares=RELEASES)
+@scenario(WITHOUT_RETRIES, firmwares=SINCE_0_2)
 def status_reports(server: Server) -> None:
     server.create(NODES, node())
     uid = start_pod(server)
@@ -37,7 +36,7 @@ def status_reports(server: Server) -> None:
     server.note("its own node and UID", [accepted.code, accepted["status.phase"]])
 
 
-@scenario(WITHOUT_RETRIES, firmwares=RELEASES, modes=STRICT_ONLY)
+@scenario(WITHOUT_RETRIES, firmwares=SINCE_0_2, modes=STRICT_ONLY)
 def limits_of_a_report(server: Server) -> None:
     server.create(NODES, node())
     start_pod(server)
@@ -52,12 +51,14 @@ def limits_of_a_report(server: Server) -> None:
     )
 
 
-@scenario(WITHOUT_RETRIES, firmwares=RELEASES)
+@scenario(WITHOUT_RETRIES, firmwares=SINCE_0_2)
 def final_deletion(server: Server) -> None:
     server.create(NODES, node())
     uid = start_pod(server)
     server.note("before anyone has deleted the pod", confirm_stop(server, "p", "a", uid).code)
     server.delete(f"{PODS}/p")
+    server.delete(f"{PODS}/p")
+    server.note("the pod after two graceful deletions", server.get(f"{PODS}/p").code)
     server.note("another node", confirm_stop(server, "p", "b", uid).code)
     server.note("another UID", confirm_stop(server, "p", "a", OTHER_UID).code)
     server.note("without a UID", server.delete(f"{PODS}/p?gracePeriodSeconds=0&nodeName=a").code)
@@ -76,7 +77,7 @@ def final_deletion(server: Server) -> None:
     server.note("without its finalizer", server.get(f"{PODS}/held").code)
 
 
-@scenario(WITHOUT_RETRIES, firmwares=RELEASES)
+@scenario(WITHOUT_RETRIES, firmwares=SINCE_0_2)
 def small_responses(server: Server) -> None:
     minimal = {"Prefer": "return=minimal"}
     annotated = {"metadata": {"annotations": {"kube32.io/wanted": "yes", "kube32.io/other": "no"}}}

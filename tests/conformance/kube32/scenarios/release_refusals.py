@@ -36,10 +36,9 @@ from tests.conformance.kube32.release_objects import (
     role_binding,
     stateful_set,
 )
-from tests.conformance.kube32.scenario import scenario
+from tests.conformance.kube32.scenario import SINCE_0_2, scenario
 from tests.conformance.kube32.server import WITHOUT_RETRIES, Server
 
-RELEASES = ("0.2",)
 CLAIM = {"persistentVolumeClaim": {"claimName": "data"}}
 CARD = {"kube32.io/sd": {"claim": "data"}}
 MOUNT = {"name": "data", "mountPath": "/data"}
@@ -49,11 +48,8 @@ HTTP_PROBE = {"httpGet": {"port": 80}}
 
 
 def note_verdicts(server: Server, path: str, cases: dict[str, JsonObject]) -> None:
-    """Note the code of each creation. The warning that real boards would reject one counts as their 422."""
     for label, body in cases.items():
-        response = server.post(f"{path}?dryRun=All", body)
-        is_warned = any("real boards would reject" in text for text in response.headers.get_all("Warning", []))
-        server.note(label, 422 if is_warned else response.code)
+        server.note(label, server.post(f"{path}?dryRun=All", body).verdict)
 
 
 def mounting(source: JsonObject, mount: JsonObject = MOUNT, **spec: Any) -> JsonObject:
@@ -64,7 +60,7 @@ def probing(ports: list[JsonObject], **probe: Any) -> JsonObject:
     return pod(containers=[container(ports=ports, livenessProbe=probe)])
 
 
-@scenario(WITHOUT_RETRIES, firmwares=RELEASES)
+@scenario(WITHOUT_RETRIES, firmwares=SINCE_0_2)
 def volumes(server: Server) -> None:
     two_mounts = container(volumeMounts=[MOUNT, MOUNT | {"mountPath": "/other"}])
     cases = {
@@ -86,7 +82,7 @@ def volumes(server: Server) -> None:
     note_verdicts(server, PODS, cases)
 
 
-@scenario(WITHOUT_RETRIES, firmwares=RELEASES)
+@scenario(WITHOUT_RETRIES, firmwares=SINCE_0_2)
 def probes(server: Server) -> None:
     cases = {
         "HTTP": probing(WEB_PORT, **HTTP_PROBE),
@@ -108,7 +104,7 @@ def probes(server: Server) -> None:
     note_verdicts(server, PODS, cases)
 
 
-@scenario(WITHOUT_RETRIES, firmwares=RELEASES)
+@scenario(WITHOUT_RETRIES, firmwares=SINCE_0_2)
 def resources(server: Server) -> None:
     memory = {"memory": "16Ki"}
     cases = {
@@ -118,11 +114,18 @@ def resources(server: Server) -> None:
         "a pin only in limits, beside requests": pod("p", memory, {"esp32.io/gpio": "1"}),
         "PSRAM only in limits, beside requests": pod("p", memory, {"esp32.io/psram": "64Ki"}),
         "a device only in limits, beside requests": pod("p", memory, {"hardware.kube32.io/display": "1"}),
+        "PSRAM in both spellings": pod("p", {"esp32.io/psram": "1Ki", "esp.io/psram": "1Ki"}),
+        "4095Mi of memory": pod("p", {"memory": "4095Mi"}),
+        "4Gi of memory": pod("p", {"memory": "4Gi"}),
+        "memory with an unknown suffix": pod("p", {"memory": "64KB"}),
     }
+    units = ("gpio-63", "gpio-64", "gpio-input-63", "gpio-x", "adc1-channel-15", "adc1-channel-16", "i2c-bus-2")
+    for unit in (*units, "uart-0", "uart-2"):
+        cases[unit] = pod("p", {f"esp32.io/{unit}": "1"})
     note_verdicts(server, PODS, cases)
 
 
-@scenario(WITHOUT_RETRIES, firmwares=RELEASES)
+@scenario(WITHOUT_RETRIES, firmwares=SINCE_0_2)
 def templates(server: Server) -> None:
     for path, body in (
         (DEPLOYMENTS, workload("Deployment", "w", TCP_PROBE, replicas=1)),
@@ -135,7 +138,7 @@ def templates(server: Server) -> None:
         note_verdicts(server, path, {body["kind"]: body})
 
 
-@scenario(WITHOUT_RETRIES, firmwares=RELEASES)
+@scenario(WITHOUT_RETRIES, firmwares=SINCE_0_2)
 def jobs(server: Server) -> None:
     ignore_one = {"action": "Ignore", "onExitCodes": {"operator": "In", "values": [1]}}
     indexed = {"completionMode": "Indexed", "completions": 2}
@@ -153,7 +156,7 @@ def jobs(server: Server) -> None:
     note_verdicts(server, CRON_JOBS, {schedule: cron_job("c", schedule=schedule) for schedule in schedules})
 
 
-@scenario(WITHOUT_RETRIES, firmwares=RELEASES)
+@scenario(WITHOUT_RETRIES, firmwares=SINCE_0_2)
 def claims(server: Server) -> None:
     cases = {
         "the default class": claim("c"),
@@ -170,7 +173,7 @@ def claims(server: Server) -> None:
     note_verdicts(server, CLAIMS, cases)
 
 
-@scenario(WITHOUT_RETRIES, firmwares=RELEASES)
+@scenario(WITHOUT_RETRIES, firmwares=SINCE_0_2)
 def stateful_sets(server: Server) -> None:
     def with_claims(name: str, *templates: JsonObject, **spec: Any) -> JsonObject:
         pod_spec = {"containers": [container(volumeMounts=[MOUNT])]}
@@ -192,7 +195,7 @@ def stateful_sets(server: Server) -> None:
     note_verdicts(server, STATEFUL_SETS, cases)
 
 
-@scenario(WITHOUT_RETRIES, firmwares=RELEASES)
+@scenario(WITHOUT_RETRIES, firmwares=SINCE_0_2)
 def policies(server: Server) -> None:
     target = {"type": "AverageValue", "averageValue": "64Ki"}
     memory = {"type": "Resource", "resource": {"name": "memory", "target": target}}

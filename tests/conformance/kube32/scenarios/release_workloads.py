@@ -21,7 +21,7 @@ from tests.conformance.kube32.objects import (
     pod,
     workload,
 )
-from tests.conformance.kube32.scenario import scenario
+from tests.conformance.kube32.scenario import SINCE_0_2, scenario
 from tests.conformance.kube32.scenarios.node_lifecycle import (
     QUICK_FAILURES,
     STEP,
@@ -33,7 +33,6 @@ from tests.conformance.kube32.scenarios.node_lifecycle import (
 from tests.conformance.kube32.server import Server
 from tests.conformance.kube32.workloads import Workload, describe_pod
 
-RELEASE = ("0.2",)
 APPS = "/apis/apps/v1/namespaces/default"
 REPLICA_SETS = f"{APPS}/replicasets"
 STATEFUL_SETS = f"{APPS}/statefulsets"
@@ -87,7 +86,7 @@ def list_revisions(server: Server) -> list[list[Any]]:
     )
 
 
-@scenario(firmwares=RELEASE)
+@scenario(firmwares=SINCE_0_2)
 def terminating_pods_keep_their_places(server: Server) -> None:
     server.create(NODES, node())
     owners = {
@@ -102,7 +101,7 @@ def terminating_pods_keep_their_places(server: Server) -> None:
         note_pods(owner, f"{label}: it is gone")
 
 
-@scenario(firmwares=RELEASE)
+@scenario(firmwares=SINCE_0_2)
 def rollout_and_history(server: Server) -> None:
     server.create(NODES, node())
     web = start(server, DEPLOYMENTS, "Deployment", replicas=2)
@@ -122,7 +121,7 @@ def rollout_and_history(server: Server) -> None:
     server.note("revisions after the undo", list_revisions(server))
 
 
-@scenario(firmwares=RELEASE)
+@scenario(firmwares=SINCE_0_2)
 def pause(server: Server) -> None:
     server.create(NODES, node())
     web = start(server, DEPLOYMENTS, "Deployment", replicas=2)
@@ -136,7 +135,7 @@ def pause(server: Server) -> None:
     note_pods(web, "resumed")
 
 
-@scenario(firmwares=RELEASE)
+@scenario(firmwares=SINCE_0_2)
 def failed_replica(server: Server) -> None:
     server.create(NODES, node())
     web = start(server, DEPLOYMENTS, "Deployment", replicas=1)
@@ -145,7 +144,7 @@ def failed_replica(server: Server) -> None:
     note_pods(web, "after the backoff")
 
 
-@scenario(firmwares=RELEASE)
+@scenario(firmwares=SINCE_0_2)
 def stateful_set(server: Server) -> None:
     server.create(NODES, node())
     db = Workload(server, STATEFUL_SETS, workload("StatefulSet", "db", replicas=2, serviceName="db"))
@@ -165,7 +164,7 @@ def stateful_set(server: Server) -> None:
     note_status(db, "status", "replicas", "readyReplicas", "updatedReplicas", "currentReplicas")
 
 
-@scenario(firmwares=RELEASE)
+@scenario(firmwares=SINCE_0_2)
 def daemon_set(server: Server) -> None:
     taint = {"key": "dedicated", "effect": "NoSchedule"}
     server.create(NODES, node("a"), node("full", {"memory": "1Ki"}), node("tainted", taints=[taint]))
@@ -179,7 +178,7 @@ def daemon_set(server: Server) -> None:
     note_pods(agent, "a node is deleted")
 
 
-@scenario(firmwares=RELEASE)
+@scenario(firmwares=SINCE_0_2)
 def deleted_job_pod(server: Server) -> None:
     server.create(NODES, node())
     task = start(server, JOBS, "Job", "task", pod_spec=NEVER_RESTART, backoffLimit=0)
@@ -195,7 +194,7 @@ def deleted_job_pod(server: Server) -> None:
     late.note("past its deadline")
 
 
-@scenario(firmwares=RELEASE)
+@scenario(firmwares=SINCE_0_2)
 def indexed_job(server: Server) -> None:
     server.create(NODES, node())
     spec = {"completionMode": "Indexed", "completions": 3, "parallelism": 2}
@@ -207,7 +206,7 @@ def indexed_job(server: Server) -> None:
         note_status(task, f"status {step}", "succeeded", "completedIndexes")
 
 
-@scenario(firmwares=RELEASE)
+@scenario(firmwares=SINCE_0_2)
 def cron_job(server: Server) -> None:
     server.create(NODES, node())
     template = {"spec": workload("Job", "tick", NEVER_RESTART)["spec"]}
@@ -222,7 +221,7 @@ def cron_job(server: Server) -> None:
     server.note("Jobs after the deletion", len(server.list_items(JOBS)))
 
 
-@scenario(firmwares=RELEASE)
+@scenario(firmwares=SINCE_0_2)
 def disruption_budget(server: Server) -> None:
     server.create(NODES, node())
     # A named pin keeps an eviction from moving the pod, which only a real kubelet could do.
@@ -238,7 +237,7 @@ def disruption_budget(server: Server) -> None:
         server.settle()
 
 
-@scenario(firmwares=RELEASE)
+@scenario(firmwares=SINCE_0_2)
 def quota(server: Server) -> None:
     server.create(NODES, node())
     quotas = f"{NAMESPACES}/default/resourcequotas"
@@ -255,7 +254,7 @@ def describe_fate(found: JsonObject) -> list[Any]:
     return [get_node(found), ready.get("status"), ready.get("reason"), is_terminating(found)]
 
 
-@scenario(QUICK_FAILURES, firmwares=RELEASE)
+@scenario(QUICK_FAILURES, firmwares=SINCE_0_2)
 def lost_node(server: Server) -> None:
     add_live_node(server, "a")
     impatient = {"tolerations": [tolerate(0)]}
@@ -264,19 +263,21 @@ def lost_node(server: Server) -> None:
         "StatefulSet": start(server, STATEFUL_SETS, "StatefulSet", "db", pod_spec=impatient, serviceName="db"),
         "patient Deployment": start(server, DEPLOYMENTS, "Deployment", "patient", replicas=1),
     }
+    uid = server.list_pods("web")[0]["metadata"]["uid"]
     add_live_node(server, "b")
     send_last_heartbeat(server, "a")
     wait_for_taint(server, "NoExecute")
     server.wait(STEP)
     for label, owner in owners.items():
         server.note(f"{label}, on a lost node", [describe_fate(each) for each in owner.list_pods()])
+    server.note("the moved pod keeps its UID", server.list_pods("web")[0]["metadata"]["uid"] == uid)
     server.delete(f"{NODES}/a")
     server.wait(STEP)
     for label, owner in owners.items():
         server.note(f"{label}, on a deleted node", [get_node(each) for each in owner.list_pods()])
 
 
-@scenario(firmwares=RELEASE)
+@scenario(firmwares=SINCE_0_2)
 def users_taint(server: Server) -> None:
     server.create(NODES, node())
     tolerations = {"none": [], "short": [tolerate(2 * STEP, key="repair")], "forever": [tolerate(key="repair")]}
@@ -286,3 +287,14 @@ def users_taint(server: Server) -> None:
     server.patch(f"{NODES}/a", {"spec": {"taints": [{"key": "repair", "effect": "NoExecute"}]}})
     milestones = {f"{name} is deleted": lambda found, name=name: is_terminating(found[name]) for name in tolerations}
     server.note_times(milestones, since=server.now(), until=3 * STEP, step=STEP)
+
+
+@scenario(firmwares=SINCE_0_2)
+def rollout_without_ready_pods(server: Server) -> None:
+    server.create(NODES, node())
+    web = Workload(server, DEPLOYMENTS, workload("Deployment", "web", replicas=3))
+    web.change_template("v2")
+    for step in (1, 2, 3):
+        note_pods(web, f"step {step}")
+        web.finish_deletions()
+    note_pods(web, "at the end")

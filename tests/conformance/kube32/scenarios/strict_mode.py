@@ -38,7 +38,7 @@ from tests.conformance.kube32.server import NEVER, WITHOUT_RETRIES, Server, Setu
 DEVICES = "/apis/kube32.io/v1/namespaces/default/devices"
 ROLLOUTS = "/apis/kube32.io/v1/firmwarerollouts"
 DIGEST = "ab" * 32
-WITH_KUBE32_GROUP = ("0.1",)
+WITH_KUBE32_GROUP = ("0.1", "0.2")
 """The real baseline has neither Devices nor FirmwareRollouts."""
 
 
@@ -47,10 +47,10 @@ def read_version(server: Server) -> str:
     return version
 
 
-def add_updated_node(server: Server) -> None:
-    """Add a node that already runs the image of `rollout`, so that a rollout which counts is complete at once."""
+def add_updated_node(server: Server, state: str = "Confirmed") -> None:
+    """Add a node that already runs the image of `rollout`. If that is confirmed, a rollout is complete at once."""
     board = node()
-    board["metadata"]["annotations"] = {"kube32.io/firmware-sha256": DIGEST, "kube32.io/firmware-state": "Confirmed"}
+    board["metadata"]["annotations"] = {"kube32.io/firmware-sha256": DIGEST, "kube32.io/firmware-state": state}
     server.create(NODES, board)
 
 
@@ -158,7 +158,7 @@ def dependents(server: Server) -> None:
     for path in (f"{CONFIG_MAPS}/held", f"{CONFIG_MAPS}/owner", f"{NAMESPACES}/brief"):
         server.delete(path)
     server.delete(f"{DEPLOYMENTS}/web", {"propagationPolicy": "Orphan"})
-    server.settle()
+    server.wait(10)  # A namespace's cleanup takes longer than a controller's pass.
     server.note("an object with a finalizer", server.get(f"{CONFIG_MAPS}/held").code)
     server.note("a deleted ConfigMap's dependent", server.get(f"{CONFIG_MAPS}/owned").code)
     server.note("a deleted namespace", server.get(f"{NAMESPACES}/brief").code)
@@ -191,7 +191,11 @@ def scripted_statuses(server: Server) -> None:
     status = server.get(f"{NODES}/a")["status"]
     server.note("fields of a node's status", sorted(status))
     server.note("fields of its condition", sorted(status["conditions"][0]))
-    server.note("a pod's status", server.get(f"{PODS}/p")["status"])
+    status = server.get(f"{PODS}/p")["status"]
+    for condition in status["conditions"]:
+        if "lastTransitionTime" in condition:
+            condition["lastTransitionTime"] = "set"
+    server.note("a pod's status", status)
 
 
 @scenario(Setup(reconcile_interval=NEVER, is_persistent=True), modes=STRICT_ONLY)

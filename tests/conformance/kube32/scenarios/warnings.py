@@ -21,8 +21,8 @@ from tests.conformance.kube32.objects import (
     service,
     workload,
 )
-from tests.conformance.kube32.scenario import STRICT_ONLY, scenario
-from tests.conformance.kube32.scenarios.strict_mode import ROLLOUTS, WITH_KUBE32_GROUP, add_updated_node, rollout
+from tests.conformance.kube32.scenario import BEFORE_0_2, STRICT_ONLY, scenario
+from tests.conformance.kube32.scenarios.strict_mode import ROLLOUTS, add_updated_node, rollout
 from tests.conformance.kube32.server import WITHOUT_RETRIES, Server
 
 
@@ -30,14 +30,16 @@ from tests.conformance.kube32.server import WITHOUT_RETRIES, Server
 def unquoted_quantity(server: Server) -> None:
     server.create(NODES, node())
     response = server.post(PODS, pod("p", {"memory": "16Ki", "esp32.io/gpio": 1}))
-    server.expect_warning(response, "real kube32 reads it as 0")
+    server.expect_warning(response, "real kube32 reads it as 0", firmwares=BEFORE_0_2)
     server.note("bound to a node without pins", get_node(response.body) == "a")
 
 
 @scenario(WITHOUT_RETRIES)
 def lease_as_lock(server: Server) -> None:
     leases = "/apis/coordination.k8s.io/v1/namespaces/default/leases"
-    server.expect_warning(server.post(leases, lease("lock", holderIdentity="first")), "it is no lock")
+    server.expect_warning(
+        server.post(leases, lease("lock", holderIdentity="first")), "it is no lock", firmwares=BEFORE_0_2
+    )
     server.post(leases, lease("lock", holderIdentity="second"))
     server.note("holder after two creates", server.get(f"{leases}/lock")["spec.holderIdentity"])
 
@@ -50,7 +52,7 @@ def eviction_as_dry_run(server: Server) -> None:
     server.post(f"{PODS}/p/eviction?dryRun=All", eviction)
     server.note("evicted, with dryRun in the query", is_terminating(server.get_pod("p")))
     response = server.post(f"{PODS}/p/eviction", eviction | {"deleteOptions": {"dryRun": ["All"]}})
-    server.expect_warning(response, "real boards would evict the pod")
+    server.expect_warning(response, "real boards would evict the pod", firmwares=BEFORE_0_2)
     server.note("code", response.code)
     server.note("evicted, with dryRun in the body", is_terminating(server.get_pod("p")))
 
@@ -66,7 +68,9 @@ def load_balancer(server: Server) -> None:
 def missing_defaults(server: Server) -> None:
     kubectl = server.build_kubectl()
     server.expect_warning(server.post(DEPLOYMENTS, workload("Deployment", "web")), "`kubectl describe`")
-    server.expect_warning(server.post(DAEMON_SETS, workload("DaemonSet", "agent")), "`kubectl rollout status`")
+    server.expect_warning(
+        server.post(DAEMON_SETS, workload("DaemonSet", "agent")), "`kubectl rollout status`", firmwares=BEFORE_0_2
+    )
     server.settle()
     server.note("describe panics without replicas", "panic:" in kubectl.run("describe", "deployment/web").stderr)
     server.note("exit code of rollout status", kubectl.run("rollout", "status", "daemonset/agent").returncode)
@@ -97,10 +101,12 @@ def unconverted_and_mutable_data(server: Server) -> None:
 def incomplete_put(server: Server) -> None:
     server.create(NODES, node())
     response = server.put(f"{NODES}/a/status", manifest("Node", "a", status=node()["status"]))
-    server.expect_warning(response, "replaces the whole Node")
+    server.expect_warning(response, "replaces the whole Node", firmwares=BEFORE_0_2)
     server.note("a Node keeps its labels", bool(server.get(f"{NODES}/a")["metadata.labels"]))
     server.create(CONFIG_MAPS, config_map("c"))
-    server.expect_warning(server.put(f"{CONFIG_MAPS}/c", {"metadata": {"name": "c"}}), "lose these fields")
+    server.expect_warning(
+        server.put(f"{CONFIG_MAPS}/c", {"metadata": {"name": "c"}}), "lose these fields", firmwares=BEFORE_0_2
+    )
     stored = server.get(f"{CONFIG_MAPS}/c")
     server.note("kind and namespace", [stored["kind"], stored["metadata.namespace"]])
 
@@ -128,7 +134,7 @@ def immutable_secret(server: Server) -> None:
     server.note("change it", server.patch(f"{SECRETS}/s", {"data": {"key": "AA=="}}).code)
 
 
-@scenario(firmwares=WITH_KUBE32_GROUP, modes=("default",))
+@scenario(firmwares=("0.1",), modes=("default",))
 def second_rollout(server: Server) -> None:
     add_updated_node(server)
     server.create(ROLLOUTS, rollout("v9"))
