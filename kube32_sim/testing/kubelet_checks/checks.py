@@ -420,30 +420,38 @@ async def _run_job(bench: Bench) -> None:
     A kubelet that really runs modules ignores the command, and `echo` never ends. It then gets a Job whose module does.
     That one cannot come first, because a script may know no image but `echo`.
     """
-
-    def is_complete() -> bool:
-        return is_condition_true(bench.find(JOBS), "Complete")
-
-    def get_phase() -> object:
-        return get_nested(bench.find_pod(), "status.phase")
-
-    async def expect(expected: str, condition: Callable[[], bool]) -> None:
-        if not await bench.expect(expected, lambda: is_complete() or condition()):
-            remedy = "to complete a Job, report phase Succeeded when a pod whose restartPolicy is not Always has ended"
-            raise _explain_pod(bench, bench.find_pod(), remedy if bench.has_started_pod else RUN_PODS)
-
     memory = choose_memory(bench.idle_node)
     await _create(bench, "batch/v1", "Job", build_job_spec(memory))
-    if memory == ECHO_MEMORY:
-        await expect("the Job's pod starts", lambda: get_phase() in ("Running", "Succeeded", "Failed"))
-        await bench.poll(lambda: get_phase() != "Running", min(bench.timeout, bench.lease_seconds))
-        if get_phase() == "Running":
-            await _delete_and_expect_no_pod(bench, "job/check")
-            await _create(bench, "batch/v1", "Job", build_job_spec(memory, inline_module=True))
-            await expect("the Job is Complete", lambda: _has_crashed(bench.find_pod()))
-            if _has_crashed(bench.find_pod()) and not has_psram(bench.node):
-                raise CheckSkippedError(f"node {bench.name} has no PSRAM, which a board needs for a module that ends")
-    await expect("the Job is Complete", lambda: False)
+    if memory == ECHO_MEMORY and await _does_job_keep_running(bench):
+        await _delete_and_expect_no_pod(bench, "job/check")
+        await _create(bench, "batch/v1", "Job", build_job_spec(memory, inline_module=True))
+        if not await bench.expect("the Job ends", lambda: _is_job_complete(bench) or _has_crashed(bench.find_pod())):
+            raise _explain_job(bench)
+        if _has_crashed(bench.find_pod()) and not has_psram(bench.node):
+            raise CheckSkippedError(f"node {bench.name} has no PSRAM, which a board needs for a module that ends")
+    if not await bench.expect("the Job is Complete", lambda: _is_job_complete(bench)):
+        raise _explain_job(bench)
+
+
+async def _does_job_keep_running(bench: Bench) -> bool:
+    """Expect the Job's pod to start. Return whether it then runs for a Lease's duration, which spans several syncs."""
+
+    def is_running() -> bool:
+        return bool(get_nested(bench.find_pod(), "status.phase") == "Running")
+
+    if not await bench.expect("the Job's pod starts", lambda: is_running() or _is_job_complete(bench)):
+        raise _explain_job(bench)
+    await bench.poll(lambda: not is_running(), min(bench.timeout, bench.lease_seconds))
+    return is_running()
+
+
+def _is_job_complete(bench: Bench) -> bool:
+    return is_condition_true(bench.find(JOBS), "Complete")
+
+
+def _explain_job(bench: Bench) -> CheckError:
+    remedy = "to complete a Job, report phase Succeeded when a pod whose restartPolicy is not Always has ended"
+    return _explain_pod(bench, bench.find_pod(), remedy if bench.has_started_pod else RUN_PODS)
 
 
 async def _delete_and_expect_no_pod(bench: Bench, reference: str) -> None:
@@ -466,7 +474,7 @@ async def _run_pods(bench: Bench, pods: Sequence[tuple[JsonObject, str]]) -> Non
 
 
 def _skip_unless_eight_pods_fit(bench: Bench, memory: int) -> None:
-    """Skip the check if the firmware counts more for eight pods than a node has that is large enough for the others."""
+    """Skip the check if the firmware counts more for eight pods than the node has. A node below the minimum fails."""
     needed = sum_eight_pods(memory, bench.firmware)
     if MIN_NODE_MEMORY <= read_allocatable(bench.idle_node) < needed:
         reason = f"eight pods take {needed // KIB}Ki under --firmware {bench.firmware.name}"
