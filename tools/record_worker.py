@@ -8,7 +8,6 @@ import json
 import platform
 import re
 import subprocess
-import sys
 import tempfile
 import time
 from collections.abc import Iterator
@@ -18,14 +17,11 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 from threading import Thread
 
-import pytest
-
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.cluster.python_api import Kube32
 from tests.conformance.kube32_worker.scenario import MANIFESTS, NODE, POD_PORT, RECORDINGS, list_placeholders
-from tests.support.real_worker import find_program, read_firmware
-from tools.host_simulator import PrivateNetwork
+from tools.worker_setup import prepare_recording
 
 KEPT_HEADERS = ("User-Agent", "Accept", "Content-Type", "Prefer")
 SETTLE_SECONDS = 3  # for the uploads and reports that follow a pod's status
@@ -107,15 +103,7 @@ def play(cluster: Kube32, recorder: Recorder) -> dict[str, str]:
 
 
 def main() -> None:
-    try:
-        program = find_program()
-    except (pytest.skip.Exception, pytest.fail.Exception) as error:
-        sys.exit(error.msg)
-    firmware = read_firmware(program)
-    try:
-        PrivateNetwork()
-    except OSError as error:
-        sys.exit(f"refusing to run kube32 without a private network, which needs user namespaces: {error}")
+    program, firmware = prepare_recording()
     with (
         Cluster(nodes=0, clock="real", firmware=firmware) as cluster,
         Recorder(cluster.url.removeprefix("http://")) as recorder,
