@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from kube32_sim.testing.executables.plugin import check_executables, start_executable
 from kube32_sim.testing.isolation.plugin import ensure_isolation
 from kube32_sim.testing.options import (
     FACTORY_FIXTURE,
@@ -120,6 +121,8 @@ def start_cluster(
     # A marker cannot change the profile of a copy, so suggest the settings, which configure its template.
     running.operations.reword_hints = partial(reword_hints, fixture=fixture if template is None else SESSION_FIXTURE)
     running.operations.ineffective_calls.is_in_test_function = lambda: config.stash.get(IS_IN_TEST_FUNCTION, False)
+    running.start_executable = partial(start_executable, config, running.engine.options.clock_mode)
+    running.operations.check_programs = partial(check_executables, config)
     # pytest's summary shows the API's warnings, so keep them out of the records that a test checks with `caplog`.
     running.engine.handler.warning_log = None
     title = f'kind cluster "{kind_name}"' if kind_name else f"cluster of the {fixture} fixture"

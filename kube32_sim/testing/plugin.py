@@ -28,6 +28,10 @@ from kube32_sim.testing.clusters import (
     start_cluster,
     warn_about_shared_clusters,
 )
+from kube32_sim.testing.executables.plugin import (  # noqa: F401 - pytest looks for hooks in this module.
+    pytest_check_executables,
+    pytest_report_executables,
+)
 from kube32_sim.testing.isolation.plugin import ensure_isolation
 from kube32_sim.testing.options import (
     FIXTURE,
@@ -40,6 +44,7 @@ from kube32_sim.testing.options import (
     has_cluster_settings,
     wants_shared_clock,
 )
+from kube32_sim.testing.owners import pytest_track_fixture, pytest_track_test  # noqa: F401 - These are hooks too.
 from kube32_sim.testing.report_hooks import (  # noqa: F401 - pytest looks for hooks in this module.
     HAS_USED_MARKERS,
     pytest_assertrepr_compare,

@@ -16,7 +16,12 @@ from kube32_sim.apimachinery.group_resources import NODES, PODS
 from kube32_sim.apimachinery.meta import get_annotations, get_name
 from kube32_sim.apimachinery.options import LogOptions
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.node_state import has_simulated_kubelet, reports_free_resources
+from kube32_sim.apis.core.node_state import (
+    has_kube32_kubelet,
+    has_simulated_kubelet,
+    is_node_ready,
+    reports_free_resources,
+)
 from kube32_sim.apis.core.pod.state import is_finished, list_all_container_statuses
 from kube32_sim.apis.sim.annotations import LOG, get_node_fault
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
@@ -141,6 +146,23 @@ def expects_upload(registry: Registry, pod: JsonObject) -> bool:
     return accepts_uploads and node is not None and not node.summarize(has_simulated_kubelet)
 
 
+def is_upload_due(registry: Registry, pod: JsonObject, container: str) -> bool:
+    """Return whether kube32's own kubelet has reported a container's start or end, but not yet uploaded that far.
+
+    It sends a status first, and the log in a later request. It adds a line of its own at each start and each end.
+    """
+    node = get_node(registry, pod["spec"].get("nodeName", ""))
+    state = _get_container_status(pod, container).get("state") or {}
+    has_run = "running" in state or "terminated" in state
+    if not (has_run and has_kube32_kubelet(node) and is_node_ready(node)) or get_node_fault(node).silences_node:
+        return False
+    stored = registry.logs.get(pod, container)
+    if stored is None:
+        return True
+    last_line = b"".join(chunk.text for chunk in select_last_lines(stored.current.chunks, 1))
+    return "terminated" in state and not last_line.startswith(b"[kube32] container stopped")
+
+
 def check_node_exists(registry: Registry, pod: JsonObject) -> None:
     """Raise a 404 if the pod's node does not exist, as a real API server does when it looks up the kubelet."""
     if registry.store.get(NODES, node := pod["spec"]["nodeName"]) is None:
@@ -241,7 +263,7 @@ def is_reported_as_never_started(pod: JsonObject, container: str) -> bool:
     """Return whether a pod's status shows that a container has not run yet, or that the pod has failed without it."""
     status = _get_container_status(pod, container)
     if not status:
-        return pod["status"].get("phase") == "Failed"
+        return bool(pod["status"].get("phase") == "Failed")
     return "waiting" in (status.get("state") or ()) and not (status.get("lastState") or status.get("restartCount"))
 
 

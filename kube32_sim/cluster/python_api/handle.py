@@ -7,6 +7,7 @@ from collections.abc import Callable, Coroutine, Mapping, Sequence
 from contextlib import AbstractContextManager
 from contextvars import copy_context
 from functools import partial, wraps
+from os import PathLike
 from typing import TYPE_CHECKING, Any, Concatenate, NoReturn, Protocol, Unpack, cast, overload
 
 from kube32_sim.apimachinery.clock import process
@@ -234,8 +235,11 @@ class _Handle:
     ) -> Program:
         __tracebackhide__ = True
         try:
-            clock = self._get_process_clock("start")
-            program = clock.start_program(source, args, env, check=check)
+            program = None
+            if isinstance(source, str | PathLike) and self._running.start_executable is not None:
+                program = self._running.start_executable(source, args, env, check=check)
+            if program is None:
+                program = self._get_process_clock("start").start_program(source, args, env, check=check)
         except UsageError as error:
             raise _prepare_error(error, self._running.operations) from None
         self._running.programs.append(program)
@@ -312,27 +316,30 @@ class Kube32(_Handle):
     def start(
         self, program: ProgramSource, *args: object, env: Mapping[str, str] | None = None, check: bool = True
     ) -> Program:
-        """Run a Python script in a new process, or a function in a thread, and return once it first waits.
+        """Run a Python script or another executable in a new process, or a function in a thread.
 
-        This needs `kube32_clock = shared` in pytest's settings. If the program raises an exception, or exits with a
-        status other than 0, the test fails with its traceback. The program is stopped when the test or fixture that
-        started it ends, or when you call `stop()` on the result. For a script, `kill()` is a power cut.
+        A script or function needs `kube32_clock = shared` in pytest's settings, and the call returns once it first
+        waits. Any other executable runs in real time, and needs a fixture's cluster on the ticking or real clock.
+
+        If the program raises an exception, or exits with a status other than 0, the test fails. The program is stopped
+        when the test or fixture that started it ends, or when you call `stop()` on the result. For a process, `kill()`
+        is a power cut.
 
         An integer that a function returns counts as its exit status. A crashed asyncio task fails the test too, unless
         the program retrieves its exception.
 
         Args:
-            program: A function, a coroutine function, the path of a script, or "-m", as in
+            program: A function, a coroutine function, a path, or "-m", as in
                 `start("-m", "kopf", "run", "handlers.py")`. A path is relative to the current directory, or to
-                pytest's root directory.
+                pytest's root directory. An executable can also be on PATH.
             args: The arguments of the function, or the rest of the command line.
-            env: Variables that a script gets in addition to the test's.
+            env: Variables that a process gets in addition to the test's.
             check: Whether an exit status, a signal or a task's unretrieved exception fails the test. An exception that
                 ends a thread always does.
 
         Raises:
-            ValueError: The cluster is on another clock, the script or module does not exist, or a function is
-                given `env`.
+            ValueError: The cluster is on another clock, the program does not exist or cannot run, or a function
+                is given `env`.
         """
         __tracebackhide__ = True
         return self._start_program(program, args, env, check=check)

@@ -80,6 +80,7 @@ TERMINATING_POD_WARNING = (
     'terminating; to show that a pod was left alone, call advance("1m") first; if the deletion is '
     'intended, also expect {"metadata": {"deletionTimestamp": ...}}'
 )
+LOG_UPLOAD_SECONDS = 5.0  # real time; kube32's kubelet uploads logs once a second
 
 log = logging.getLogger("kube32_sim")
 
@@ -93,12 +94,14 @@ class ClusterOperations:
 
     Attributes:
         reword_hints: Adapts the remedies in errors and warnings to the way in which the cluster is configured.
+        check_programs: Raises if a program that a wait may depend on has failed.
     """
 
     def __init__(self, engine: Engine) -> None:
         self.engine = engine
         self.ineffective_calls = IneffectiveCalls(engine)
         self.reword_hints: Callable[[str], str] = _keep_hints
+        self.check_programs: Callable[[], None] = lambda: None
 
     @property
     def _client(self) -> LocalClient:
@@ -708,6 +711,9 @@ class ClusterOperations:
     ) -> str:
         """Return a container's log, like `kubectl logs`.
 
+        kube32's own kubelet uploads a log shortly after it reports that the container has started or ended. This waits
+        up to five real seconds for that upload.
+
         Args:
             reference: A pod such as `pod/web` or `web`, or a workload such as `job/etl` for its newest pod.
             container: Defaults to the pod's default container, as in kubectl.
@@ -721,6 +727,7 @@ class ClusterOperations:
         options = LogOptions(container or get_default_container(pod), previous)
         registry = self.engine.registry
         request = WriteRequest(find_type(registry.table, "pods"), namespace, pod["metadata"]["name"])
+        await poll_real_time(lambda: not logs.is_upload_due(registry, pod, options.container), LOG_UPLOAD_SECONDS)
         try:
             contents = logs.read(registry, request, options)
         except logs.ContainerWaitingError as error:
@@ -809,6 +816,7 @@ class ClusterOperations:
         objects = await waiter.wait(
             timeout,
             may_others_act=self._may_others_act,
+            check_programs=self.check_programs,
         )
         if not objects:  # Only a wait for a deletion ends without any.
             text = reference if isinstance(reference, str) else f"{target.resource_type.singular}/{target.name}"

@@ -1,4 +1,4 @@
-"""The handle of a program that runs on the shared clock."""
+"""The handle of a program that a test has started."""
 
 from kube32_sim.apimachinery.clock.process import RunningProgram
 from kube32_sim.apimachinery.mock_defenses.unmocked import timedelta
@@ -8,7 +8,7 @@ from kube32_sim.cluster.python_api.keywords import explain_extra_arguments
 
 
 class Program:
-    """A script or function that `Kube32.start` has started."""
+    """A script, executable or function that `Kube32.start` has started."""
 
     def __init__(self, program: RunningProgram) -> None:
         self._program = program
@@ -19,14 +19,14 @@ class Program:
     def stop(self) -> None:
         """Stop the program, and return once it has ended. Repeated calls have no effect.
 
-        A script gets SIGTERM, and is killed with a warning after 30 seconds of cluster time. A function gets an
-        exception at its next wait.
+        A process gets SIGTERM, and is killed with a warning after 30 seconds. A function gets an exception at its
+        next wait.
         """
         __tracebackhide__ = True
         self._program.stop()
 
     def kill(self) -> None:
-        """End a script at once, like a power cut.
+        """End a process at once, like a power cut.
 
         Raises:
             ValueError: The program is a function.
@@ -39,15 +39,16 @@ class Program:
 
     @explain_extra_arguments
     def wait(self, *, timeout: str | float | timedelta | None = None) -> int:
-        """Wait until a script has ended, and return its exit status, or minus the signal that ended it.
+        """Wait until a process has ended, and return its exit status, or minus the signal that ended it.
 
-        A status other than 0 fails the test, unless the script was started with `check=False`.
+        A status other than 0 fails the test, unless the program was started with `check=False`.
 
         Args:
-            timeout: How long to wait on the cluster's clock. The default is 10 minutes.
+            timeout: How long to wait, in cluster time for a script, and otherwise in real time. The default is 10
+                minutes.
 
         Raises:
-            TimeoutError: The script is still running.
+            TimeoutError: The process is still running.
             ValueError: The program is a function.
         """
         __tracebackhide__ = True

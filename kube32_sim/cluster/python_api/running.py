@@ -11,7 +11,7 @@ from contextvars import copy_context
 from pathlib import Path
 from typing import Any
 
-from kube32_sim.apimachinery.clock.process import RunningProgram
+from kube32_sim.apimachinery.clock.process import ExecutableStarter, RunningProgram
 from kube32_sim.apimachinery.util.tasks import finish_despite_cancellation
 from kube32_sim.apimachinery.util.threads import THREAD_NAME
 from kube32_sim.client.kubeconfig import to_absolute_path, write_kubeconfig
@@ -28,6 +28,7 @@ class RunningCluster:
 
     Attributes:
         programs: What the handles' `start` has started.
+        start_executable: The pytest plugin sets this for the clusters of its fixtures.
     """
 
     def __init__(self, engine: Engine) -> None:
@@ -35,6 +36,7 @@ class RunningCluster:
         self.engine = engine
         self.operations = ClusterOperations(engine)
         self.programs: list[RunningProgram] = []
+        self.start_executable: ExecutableStarter | None = None
         self.unawaited = UnawaitedCalls()
         self.is_closed = False
         self._temp_dir: str | None = None

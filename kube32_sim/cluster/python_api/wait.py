@@ -196,10 +196,11 @@ class ConditionWaiter:
         timeout: str | float | timedelta | None,
         *,
         may_others_act: Callable[[], bool],
+        check_programs: Callable[[], None],
     ) -> list[JsonObject]:
         """Return the objects once they meet the condition.
 
-        A futile wait ends early unless `may_others_act`.
+        A futile wait ends early unless `may_others_act`. So does any wait in which `check_programs` raises.
         """
         engine = self._engine
         default = VIRTUAL_TIMEOUT if isinstance(engine.clock, VirtualClock) else REAL_TIMEOUT
@@ -231,6 +232,7 @@ class ConditionWaiter:
                 stack.callback(engine.store.subscribe(self._note_change, [self._target.resource_type.group_resource]))
             has_time_left = True
             while True:
+                check_programs()
                 # A script's loop skips its rounds in a long advance. Nobody knows when a wait will end, so expect it
                 # to skip as much time again as it has so far.
                 engine.clock.advance_end = engine.clock.now() + pacer.elapsed - pacer.real_elapsed * engine.clock.speed

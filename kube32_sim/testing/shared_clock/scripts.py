@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import pickle
-import signal
 import socket
 import sys
 from collections.abc import Callable, Mapping, Sequence
@@ -24,8 +23,16 @@ from kube32_sim.apimachinery.mock_defenses.unmocked import timedelta
 from kube32_sim.apimachinery.util.durations import format_duration, to_seconds
 from kube32_sim.apimachinery.util.usage_errors import UsageValueError
 from kube32_sim.testing.clusters import excuse_closed_writes
+from kube32_sim.testing.executables.lookup import describe_locations, find_file
 from kube32_sim.testing.isolation.plugin import ensure_isolation
 from kube32_sim.testing.options import add_warning
+from kube32_sim.testing.processes import (
+    EXIT_REMEDY,
+    GRACE_PERIOD,
+    KILLED_AFTER_GRACE,
+    WAIT_TIMEOUT,
+    describe_failed_exit,
+)
 from kube32_sim.testing.shared_clock.channels import name_listener, send_without_delay
 from kube32_sim.testing.shared_clock.driver import Driver
 from kube32_sim.testing.shared_clock.link import REPORTS_FILE, Launch, ReportKind, ScriptLink
@@ -36,13 +43,9 @@ from kube32_sim.testing.shared_clock.timeline import get_real_time
 if sys.platform == "win32":
     from kube32_sim.testing.windows_jobs import CREATE_SUSPENDED, kill_job, resume_in_job
 else:
-    from kube32_sim.features.pacing.processes import kill_descendants, list_descendants
+    from kube32_sim.testing.processes import ProcessTree
 
 __tracebackhide__ = True
-
-GRACE_PERIOD = 30.0  # seconds of cluster time between SIGTERM and the kill, as for a pod
-WAIT_TIMEOUT = 600.0  # seconds of cluster time; the default of `wait`, as of `wait_for`
-_EXIT_REMEDY = "hint: if the test expects this exit, pass check=False to start(), and assert the result of wait()"
 
 # The child must import this copy of the package, which may be only on pytest's path. time-machine would import pytest
 # if it could, which takes several times as long as the rest of the start.
@@ -64,14 +67,10 @@ def find_script(name: str, root: Path) -> Path:
     """Look for a script in the current directory, as `python` would, and in pytest's root directory."""
     if name.startswith("-"):
         raise UsageValueError(f'cannot start {name}: pass the path of a script, or "-m" and then the name of a module')
-    paths = dict.fromkeys(directory / name for directory in (Path.cwd(), root))
-    found = list(filter(Path.is_file, paths))
-    if not found:
-        remedy = "" if Path(name).suffix == ".py" else f'; to run a module, call start("-m", "{Path(name).name}")'
-        raise UsageValueError(f"cannot start {name}: there is no script at {' or '.join(map(str, paths))}{remedy}")
-    if found[0].read_bytes() != found[-1].read_bytes():  # Testing the wrong copy would let a test pass falsely.
-        raise UsageValueError(f"cannot start {name}: {found[0]} and {found[-1]} differ; pass an absolute path")
-    return found[0]
+    if path := find_file(name, root):
+        return path
+    remedy = "" if Path(name).suffix == ".py" else f'; to run a module, call start("-m", "{Path(name).name}")'
+    raise UsageValueError(f"cannot start {name}: there is no script at {describe_locations(name, root)}{remedy}")
 
 
 class RunningScript:
@@ -110,7 +109,6 @@ class RunningScript:
         self._has_failed = self._is_stopping = self._is_signalled = False
         self._first_destination: str | None = None
         self._has_found_test = False  # whether it has connected to the pytest process, or to another script
-        self._descendants: dict[int, float | None] = {}
         self._has_ended = Event()
         self._lock = RLock()
         self._partial_report = b""
@@ -168,10 +166,8 @@ class RunningScript:
                 return
             if self._task_crash:
                 self._fail(self._task_crash, is_from_before_stop=True)
-            if status > 0:
-                self._fail_for_exit(f"it exited with status {status}")
-            elif status < 0:
-                self._fail_for_exit(f"it was ended by signal {-status} ({signal.strsignal(-status)})")
+            if status != 0:
+                self._fail_for_exit(describe_failed_exit(status))
             if not self._has_failed and not self._is_stopping:
                 self._ending = f"has exited by itself, with status {status}"
             self._cleanup.close()
@@ -212,7 +208,7 @@ class RunningScript:
 
     def _fail_for_exit(self, reason: str) -> None:
         if self._checks_exit:
-            self._fail(f"{reason}\n{_EXIT_REMEDY}")
+            self._fail(f"{reason}\n{EXIT_REMEDY}")
 
     def list_observations(self) -> list[str]:
         """Return what the script has done that is no failure, but may explain one of the test."""
@@ -245,7 +241,7 @@ class RunningScript:
                     with self._driver.allow_skipping():
                         has_ended = self._has_ended.wait(GRACE_PERIOD)
                 if not has_ended:
-                    self._ending = f"was killed, because it was still running {GRACE_PERIOD:g}s after SIGTERM"
+                    self._ending = KILLED_AFTER_GRACE
                     add_warning(self._config, f"the program {self.name} {self._ending}; make it exit at that signal")
         finally:
             self.kill()
@@ -276,24 +272,15 @@ class RunningScript:
             self._process = Popen(
                 [sys.executable, *arguments], bufsize=0, env=env, stdin=PIPE, pass_fds=[descriptor], process_group=0
             )
+            self._tree = ProcessTree(self._process, self._process.pid)
             far_end.close()
             return descriptor
 
         def _terminate(self) -> None:
-            self._note_descendants()
-            self._process.terminate()
-
-        def _note_descendants(self) -> None:
-            """Remember the descendants while they can be found, because some may have a session of their own."""
-            if self._process.poll() is None:
-                self._descendants |= list_descendants(self._process.pid)
+            self._tree.terminate()
 
         def _kill_processes(self) -> None:
-            self._note_descendants()
-            with suppress(OSError):  # All have ended.
-                os.killpg(self._process.pid, signal.SIGKILL)
-            self._process.kill()  # It may have left its group.
-            kill_descendants(self._descendants)
+            self._tree.kill()
 
     else:
 

@@ -1,5 +1,6 @@
 """kube32's own kubelet gets what it needs in each version, and the cluster says nothing false about it."""
 
+import asyncio
 import json
 from base64 import b64decode
 from copy import deepcopy
@@ -8,6 +9,7 @@ import pytest
 
 from kube32_sim.client import CHECKPOINTS, DEPLOYMENTS, DEVICES, ENDPOINT_SLICES, ENDPOINTS, NODES, PODS, SERVICES
 from kube32_sim.cluster.engine import Engine
+from kube32_sim.cluster.python_api.operations import ClusterOperations
 from tests.conformance.kube32_worker.scenario import MANIFESTS, MODULE, NODE, list_placeholders, load_recording
 from tests.support.board import METRICS, send_as_board
 from tests.support.wire import connected
@@ -30,21 +32,26 @@ class Worker:
         self.cluster = cluster
         self.firmware = firmware
 
-    async def replay(self, stage, replacements=()):
+    async def replay(self, stage, replacements=(), *, select=lambda path: True):
         placeholders = list_placeholders((await self.cluster.client.list(PODS, "default")).items)
         for request in load_recording(self.firmware, placeholders | dict(replacements))[stage]:
             method, path, body = request["method"], request["path"], request["body"].encode()
+            if not select(path):
+                continue
             headers = {name.replace("-", "_"): value for name, value in request["headers"].items()}
             response = await send_as_board(self.cluster.port, method, path, body, **headers)
             assert response.status == request["code"], (method, path, response.body)
             assert response.header("Warning") == "", (method, path)
             await self.cluster.settle()
 
-    async def run_pods(self, replacements=()):
-        await self.replay("join", replacements)
+    async def create_pods(self):
         for manifest in MANIFESTS:
             await self.cluster.client.create(RESOURCES[manifest["kind"]], "default", deepcopy(manifest))
         await self.cluster.advance(1)
+
+    async def run_pods(self, replacements=()):
+        await self.replay("join", replacements)
+        await self.create_pods()
         await self.replay("run", replacements)
 
     async def add_second_worker(self):
@@ -116,6 +123,16 @@ async def test_module_runs_and_its_output_is_in_the_log(cluster, api, worker):
     await worker.run_pods()
     assert (await cluster.client.get(PODS, "default", "hello"))["status"]["phase"] == "Succeeded"
     assert b"hello from Wasm\n" in (await api("GET", f"{POD_PATH}/hello/log")).body
+
+
+async def test_logs_waits_for_the_upload_that_follows_the_status(cluster, worker):
+    await worker.replay("join")
+    await worker.create_pods()
+    await worker.replay("run", select=lambda path: not path.endswith("/log"))
+
+    reading = asyncio.create_task(ClusterOperations(cluster).logs("pod/hello"))
+    await worker.replay("run", select=lambda path: path.endswith("/log"))
+    assert (await reading).endswith("[kube32] container stopped (Completed)\n")
 
 
 async def test_drain_replaces_a_pod_on_the_other_worker(cluster, api, worker):
