@@ -5,19 +5,18 @@ run, so it has placeholders for them.
 """
 
 import json
+import runpy
 from base64 import b64encode
+from collections.abc import Iterable
 from pathlib import Path
+
+from kube32_sim.apimachinery.types import JsonObject
+from tests.support.servers import CLONE
 
 RECORDINGS = Path(__file__).parent / "recorded"
 NODE = "bench"
 POD_PORT = 7100
-
-# (module (import "env" "k32_log" (func $log (param i32 i32))) (memory 1) (data (i32.const 0) "hello from Wasm")
-#   (func (export "_start") (call $log (i32.const 0) (i32.const 15))))
-MODULE = bytes.fromhex(
-    "0061736d0100000001090260027f7f00600000020f0103656e76076b33325f6c6f670000030201010503010001070a01065f7374617274"
-    "00010a0a0108004100410f10000b0b15010041000b0f68656c6c6f2066726f6d205761736d"
-)
+MODULE = runpy.run_path(str(CLONE / "examples/wasm_pods/hello.py"))["MODULE"]
 
 
 def build_template(app, image, annotations=None, **spec):
@@ -54,7 +53,7 @@ MANIFESTS = [
 ]
 
 
-def list_placeholders(pods):
+def list_placeholders(pods: Iterable[JsonObject]) -> dict[str, str]:
     """Return the value of each placeholder."""
     placeholders = {}
     for metadata in (pod["metadata"] for pod in pods):

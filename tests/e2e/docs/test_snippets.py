@@ -41,6 +41,7 @@ OTHER_SHELL_LINES = (
     "etcd ",  # test_scaling.py
     "pytest --kube32-cluster ",  # test_testing_document.py
     "API_FAULT=",  # test_api_fault_recipe.py
+    "KUBE32_BIN=",  # test_real_workers.py
     "export KUBEBUILDER_ASSETS=",  # The tests of the envtest command stand in for these two.
     "go test ",
     "python3 run.py test",  # CI runs the equivalent of these three.

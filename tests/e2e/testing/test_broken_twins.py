@@ -22,6 +22,7 @@ from tests.support.shown_projects import (
     write_kubelet_guide_project,
     write_readme_project,
 )
+from tests.support.wasm_project import run_with_real_workers, write_wasm_project
 
 pytestmark = pytest.mark.slow
 
@@ -440,6 +441,40 @@ def test_shown_test_fails_with_a_broken_program(suite: Suite, twin: Twin) -> Non
 
     result = suite.run("-pno:asyncio", find_node_id(suite.home, twin.test))
 
+    assert_fails_at_the_statement(result, twin)
+
+
+WASM_TWINS = [
+    Twin(
+        write_project=write_wasm_project,
+        test="test_module_runs_and_a_pod_leaves_a_lost_worker",
+        mistake="module-never-logs",
+        old=r"\x10\x00\x0b",  # call $log
+        new=r"\x1a\x1a\x0b",  # drop, drop
+        fails_at='assert "hello from Wasm" in',
+    ),
+    Twin(
+        write_project=write_wasm_project,
+        test="test_module_runs_and_a_pod_leaves_a_lost_worker",
+        mistake="pod-tolerates-a-lost-node",
+        old='containers: [{name: main, image: "wasm://embedded/echo"',
+        new='tolerations: [{operator: Exists}]\n      containers: [{name: main, image: "wasm://embedded/echo"',
+        fails_at='assert pod["spec"]["nodeName"] != lost',
+    ),
+]
+
+
+@pytest.mark.parametrize("twin", WASM_TWINS, ids=lambda twin: twin.mistake)
+def test_wasm_example_fails_with_a_broken_workload(suite: Suite, pytester: pytest.Pytester, twin: Twin) -> None:
+    twin.write_project(suite)
+    break_program(suite.home, twin)
+
+    result = run_with_real_workers(pytester, find_node_id(suite.home, twin.test))
+
+    assert_fails_at_the_statement(result, twin)
+
+
+def assert_fails_at_the_statement(result: pytest.RunResult, twin: Twin) -> None:
     result.assert_outcomes(failed=1)
     # The first frame of the traceback is the test's own.
     statement, *_ = re.findall(r"^> +(.*)", result.stdout.str(), re.M)

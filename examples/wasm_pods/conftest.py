@@ -1,0 +1,39 @@
+"""Start kube32's host simulator, which KUBE32_BIN names, as workers of a test's cluster."""
+
+import os
+import socket
+
+import pytest
+
+
+def find_free_port(kind):
+    with socket.socket(type=kind) as probe:
+        probe.bind(("127.0.0.1", 0))
+        return probe.getsockname()[1]
+
+
+@pytest.fixture
+def start_workers(kube32, tmp_path):
+    """Return a function that starts a worker for each name, and waits until all are Ready. They end with the test."""
+    program = os.environ.get("KUBE32_BIN") or pytest.skip("set KUBE32_BIN to the path of kube32's host simulator")
+    workers = []
+
+    def start(*names):
+        for name in names:
+            worker = kube32.start(
+                program,
+                *("--role", "worker", "--node-name", name),
+                *("--join", kube32.url),  # Without it, the worker would look for a control plane on your network.
+                *("--data-dir", tmp_path / name),
+                *("--pod-port", find_free_port(socket.SOCK_STREAM)),
+                *("--ipc-port", find_free_port(socket.SOCK_DGRAM)),
+                *("--psram", "8Mi"),  # A module with `_start` needs PSRAM.
+                *("--lease-interval", 500),  # The cluster waits for a heartbeat before it skips much time.
+            )
+            workers.append(worker)
+        for name in names:
+            kube32.wait_for(f"node/{name}", "condition=Ready")
+
+    yield start
+    for worker in workers:
+        worker.kill()  # At SIGTERM, a worker first drains its node, for up to 20 seconds.
