@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from kube32_sim.apimachinery.util.usage_errors import UsageValueError
 from kube32_sim.testing.owners import add_finalizer
 
 if TYPE_CHECKING:
@@ -30,6 +29,7 @@ def start_executable(
     check: bool,
 ) -> RunningExecutable | None:
     """Start `source` unless it means a Python script, in which case the result is None."""
+    from kube32_sim.apimachinery.util.usage_errors import UsageValueError
     from kube32_sim.testing.executables.lookup import find_executable
     from kube32_sim.testing.executables.running import RunningExecutable
     from kube32_sim.testing.processes import parse_variables
