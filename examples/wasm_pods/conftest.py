@@ -13,27 +13,23 @@ def find_free_port(kind):
 
 
 @pytest.fixture
-def start_workers(kube32, tmp_path):
-    """Return a function that starts a worker for each name, and waits until all are Ready. They end with the test."""
+def workers(kube32, tmp_path):
+    """Start the workers `desk` and `hall`, and return their programs by name once both are Ready."""
     program = os.environ.get("KUBE32_BIN") or pytest.skip("set KUBE32_BIN to the path of kube32's host simulator")
-    workers = []
-
-    def start(*names):
-        for name in names:
-            worker = kube32.start(
-                program,
-                *("--role", "worker", "--node-name", name),
-                *("--join", kube32.url),  # Without it, the worker would look for a control plane on your network.
-                *("--data-dir", tmp_path / name),
-                *("--pod-port", find_free_port(socket.SOCK_STREAM)),
-                *("--ipc-port", find_free_port(socket.SOCK_DGRAM)),
-                *("--psram", "8Mi"),  # A module with `_start` needs PSRAM.
-                *("--lease-interval", 500),  # The cluster waits for a heartbeat before it skips much time.
-            )
-            workers.append(worker)
-        for name in names:
-            kube32.wait_for(f"node/{name}", "condition=Ready")
-
-    yield start
-    for worker in workers:
+    workers = {}
+    for name in ("desk", "hall"):
+        workers[name] = kube32.start(
+            program,
+            *("--role", "worker", "--node-name", name),
+            *("--join", kube32.url),  # Without it, the worker would look for a control plane on your network.
+            *("--data-dir", tmp_path / name),
+            *("--pod-port", find_free_port(socket.SOCK_STREAM)),
+            *("--ipc-port", find_free_port(socket.SOCK_DGRAM)),
+            *("--psram", "8Mi"),  # A module with `_start` needs PSRAM.
+            *("--lease-interval", 500),  # The cluster waits for a heartbeat before it skips much time.
+        )
+    for name in workers:
+        kube32.wait_for(f"node/{name}", "condition=Ready")
+    yield workers
+    for worker in workers.values():
         worker.kill()  # At SIGTERM, a worker first drains its node, for up to 20 seconds.

@@ -31,8 +31,7 @@ spec:
 """
 
 
-def test_module_runs_and_a_pod_leaves_a_lost_worker(kube32, start_workers):
-    start_workers("desk", "hall")
+def test_module_runs_and_a_pod_leaves_a_lost_worker(kube32, workers):
     kube32.apply(JOB)
     kube32.apply(DEPLOYMENT)
 

@@ -11,8 +11,7 @@ DRAIN = """
 import subprocess
 from test_wasm_pods import DEPLOYMENT
 
-def test_drain(kube32, start_workers):
-    start_workers("desk", "hall")
+def test_drain(kube32, workers):
     kube32.apply(DEPLOYMENT)
     [pod] = kube32.wait_for("pods", "condition=Ready", labels="app=echo")
     drained = pod["spec"]["nodeName"]
