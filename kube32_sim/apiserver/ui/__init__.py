@@ -5,6 +5,7 @@ They are loaded into a dictionary on first use, so request paths never reach the
 
 The page is plain JavaScript, without a build step. Browsers allow six connections per server, so it watches only
 nodes, pods and Events, and polls everything else. `freshness.js` decides whether the page may call itself live.
+`.ci/dashboard` checks the types in its JSDoc, for which `tools/dashboard/` declares the shapes of the API's objects.
 """
 
 import hashlib

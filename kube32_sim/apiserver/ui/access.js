@@ -1,13 +1,21 @@
-// The form for a token, and what the user lacks permission for.
+// The form for a token. It asks for one if the user may read nothing. Otherwise, each panel says what it lacks.
 
+/** @import { Api } from "./api.js" */
+/** @import { Poller } from "./poller.js" */
+import { hasCode } from "./api.js";
 import { $, setText } from "./dom.js";
 import { startAfresh } from "./location.js";
 
-/** `watches` are those of nodes, pods and Events. */
 export class Access {
-  constructor(api, watches) {
+  /**
+   * @param {Api} api
+   * @param {Poller[]} watches Those of nodes, pods and Events.
+   * @param {{isReadable: boolean}[]} lists The other panels.
+   */
+  constructor(api, watches, lists) {
     this.api = api;
     this.watches = watches;
+    this.lists = lists;
     $("token-form").addEventListener("submit", (event) => {
       event.preventDefault();
       api.setToken($("token").value.trim());
@@ -20,24 +28,36 @@ export class Access {
     });
   }
 
-  /** Return the watches without which the page is incomplete. Whoever has chosen a namespace can do without nodes. */
-  listRequired() {
-    return this.watches.filter((watch) => watch.resource.namespaced || !this.api.namespace);
+  get denied() {
+    return this.watches.filter((watch) => watch.status === "denied");
+  }
+
+  get isRejected() {
+    return this.denied.some((watch) => hasCode(watch.error, 401));
+  }
+
+  get isLockedOut() {
+    return this.isRejected || (this.denied.length === this.watches.length && !this.lists.some((list) => list.isReadable));
   }
 
   draw() {
     const { token } = this.api;
-    const denied = this.listRequired().filter((watch) => watch.status === "denied");
-    const isRejected = denied.some((watch) => watch.error.code === 401);
-    const needsNamespace = !isRejected && denied.some((watch) => watch.resource.namespaced);
-    const isAccepted = !isRejected && this.watches.some((watch) => ["live", "denied"].includes(watch.status));
-    const lines = new Set(denied.map((watch) => watch.error.message));
-    if (needsNamespace) lines.add(`Choose a namespace that you may read below, or sign in with ${token ? "another" : "a"} token.`);
-    if (token && !denied.length) lines.add(isAccepted ? "Signed in with a token until this tab is closed." : "Checking the token…");
-    $("access").hidden = !denied.length && !token;
-    setText($("access-status"), [...lines].join("\n"));
-    $("access-status").classList.toggle("error", isRejected);
-    $("token-form").hidden = $("token-hint").hidden = !denied.length;
+    const needsToken = this.isLockedOut || (!token && this.denied.length > 0);
+    $("access").hidden = !needsToken && !token;
+    setText($("access-status"), this.describe());
+    $("access-status").classList.toggle("error", this.isRejected);
+    $("token-form").hidden = $("token-hint").hidden = !needsToken;
     $("forget").hidden = !token;
+  }
+
+  describe() {
+    const { token, answers } = this.api;
+    const refusals = [...new Set(this.denied.map((watch) => watch.error?.message))].join("\n");
+    if (this.isRejected) return refusals;
+    if (this.isLockedOut) return `${refusals}\nChoose a namespace that you may read below, or sign in with ${token ? "another" : "a"} token.`;
+    if (!token) return "Sign in to see more.";
+    if (!answers) return "The server does not answer.";
+    const isAccepted = this.watches.some((watch) => ["live", "denied"].includes(watch.status));
+    return isAccepted ? "Signed in with a token until this tab is closed." : "Checking the token…";
   }
 }

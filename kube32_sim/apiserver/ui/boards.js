@@ -1,13 +1,18 @@
 // Node cards, for small clusters. Each card is created once and then updated in place.
 
-import { $, h, setText, set, sync } from "./dom.js";
+/** @import { Api } from "./api.js" */
+/** @import { Clock } from "./clock.js" */
+/** @import { NodeRecord, PodRecord } from "./objects.js" */
+/** @import { State } from "./state.js" */
+import { $, h, indexBy, setText, set, sync } from "./dom.js";
+import { FaultButtons } from "./faults.js";
 import { abnormalConditions, describeKind } from "./health.js";
 import { drawHeartbeat } from "./heartbeats.js";
 import { compareNames } from "./kinds.js";
 import { objectLink } from "./location.js";
 import { Places } from "./places.js";
 import { RovingFocus } from "./roving.js";
-import { createFaultButtons, createScriptTag, drawBars, drawFaultButtons, drawPods } from "./widgets.js";
+import { createScriptTag, drawBars, drawPods } from "./widgets.js";
 
 // The pods that a collapsed card lists. A few nodes leave room for more.
 const MAX_PODS = 6;
@@ -16,90 +21,120 @@ const MAX_PODS_ON_FEW_NODES = 15;
 const ROVING = { tabindex: "-1" };
 
 export class Boards {
+  /**
+   * @param {State} state
+   * @param {Api} api
+   * @param {Clock} clock
+   */
   constructor(state, api, clock) {
     this.state = state;
     this.api = api;
     this.clock = clock;
-    this.list = $("boards");
-    this.focus = new RovingFocus(this.list);
+    this.focus = new RovingFocus($("boards"));
+    this.maxPods = MAX_PODS;
+    /** @type {WeakMap<Element, Card>} */
+    this.cards = new WeakMap();
   }
 
-  /** Show the cards of the named nodes. Existing cards are updated only if `isDirty(name)`. */
-  draw(names, isDirty) {
-    const maxPods = names.length <= FEW_NODES ? MAX_PODS_ON_FEW_NODES : MAX_PODS;
+  /**
+   * Show the cards of some nodes. Existing cards are updated only if `isDirty(name)`.
+   * @param {Map<string, NodeRecord>} nodes
+   * @param {(name: string) => boolean} isDirty
+   */
+  draw(nodes, isDirty) {
+    const maxPods = nodes.size <= FEW_NODES ? MAX_PODS_ON_FEW_NODES : MAX_PODS;
     const resized = maxPods !== this.maxPods;
     this.maxPods = maxPods;
-    sync(this.list, names, (name) => this.create(name), (element, name) => {
-      if (resized || isDirty(name) || !element.dataset.state) this.update(element.card);
+    sync($("boards"), nodes, ({ name }) => this.create(name), (element, node) => {
+      if (resized || isDirty(node.name) || !element.dataset.state) this.cards.get(element)?.draw(node);
     });
     this.focus.refresh();
   }
 
+  /** @param {string} name */
   create(name) {
-    const title = h("h3", { id: `board-${name}` }, objectLink({ kind: "Node", name }, ROVING, name));
-    const card = {
-      name,
-      state: h("span", { class: "badge" }),
-      script: createScriptTag(),
-      heartbeat: h("ul", { class: "heartbeat" }),
-      kind: h("span", { class: "kind" }),
-      bars: h("div", { class: "bars" }),
-      notes: h("ul", { class: "notes" }),
-      pods: h("ul", { class: "pods", "aria-label": `Pods on ${name}` }),
-      more: h("button", { type: "button", class: "quiet", onclick: () => this.togglePodList(card), ...ROVING }),
-      buttons: createFaultButtons(this.api, name, { attributes: ROVING }),
-      expanded: false,
-    };
-    card.places = new Places(card.pods, () => this.drawPodList(card));
-    // The buttons come before everything that a fault adds to the card.
-    const element = h("li", { class: "board", "aria-labelledby": title.id },
-      h("div", { class: "head" }, title, card.script, card.kind), h("div", { class: "actions" }, ...card.buttons),
-      card.state, card.heartbeat, card.bars, card.notes, card.pods, card.more);
-    card.element = element;
-    element.card = card;
-    return element;
-  }
-
-  update(card) {
-    const node = this.state.nodes.get(card.name);
-    if (!node) return;
-    setText(card.state, node.health.text);
-    set(card.element, "data-state", node.health.state);
-    setText(card.kind, describeKind(node));
-    card.script.hidden = !node.scripted;
-    drawHeartbeat(card.heartbeat, node, this.clock.now());
-    drawBars(card.bars, node);
-    drawNotes(card.notes, node);
-    drawFaultButtons(card.buttons, node);
-    this.drawPodList(card);
-  }
-
-  drawPodList(card) {
-    const byKey = this.state.podsOnNode(card.name);
-    const pods = [...byKey.values()].sort(comparePods).map(({ key }) => key);
-    const shown = card.places.arrange(card.expanded ? pods : pods.slice(0, this.maxPods), (key) => byKey.has(key));
-    drawPods(card.pods, shown.map((key) => byKey.get(key)), ROVING);
-    card.more.hidden = pods.length <= (card.expanded ? this.maxPods : shown.length);
-    setText(card.more, card.expanded ? "Show fewer" : `Show ${pods.length - shown.length} more`);
-  }
-
-  togglePodList(card) {
-    card.expanded = !card.expanded;
-    card.places.release();
-    this.drawPodList(card);
-    this.focus.refresh();
+    const card = new Card(this, name);
+    this.cards.set(card.element, card);
+    return card.element;
   }
 }
 
-/** Order pod records by name, with the failing ones first. */
+class Card {
+  /**
+   * @param {Boards} boards
+   * @param {string} name
+   */
+  constructor(boards, name) {
+    this.boards = boards;
+    this.name = name;
+    this.expanded = false;
+    this.script = createScriptTag();
+    this.kind = h("span", { class: "kind" });
+    this.buttons = new FaultButtons(boards.api, name, ROVING);
+    this.badge = h("span", { class: "badge" });
+    this.version = h("span", { class: "version" });
+    this.heartbeat = h("ul", { class: "heartbeat" });
+    this.bars = h("div", { class: "bars" });
+    this.notes = h("ul", { class: "notes" });
+    this.pods = h("ul", { class: "pods", "aria-label": `Pods on ${name}` });
+    this.more = h("button", { type: "button", class: "quiet", onclick: () => this.togglePodList(), ...ROVING });
+    this.places = new Places(this.pods, () => this.drawPodList());
+    const title = h("h3", { id: `board-${name}` }, objectLink({ kind: "Node", name }, ROVING, name));
+    // The buttons come before everything that a fault adds to the card.
+    this.element = h("li", { class: "board", "aria-labelledby": title.id },
+      h("div", { class: "head" }, title, this.script, this.kind), this.buttons.element,
+      h("div", { class: "head" }, this.badge, this.version), this.heartbeat, this.bars, this.notes, this.pods, this.more);
+  }
+
+  /** @param {NodeRecord} node */
+  draw(node) {
+    setText(this.badge, node.health.text);
+    set(this.element, "data-state", node.health.state);
+    setText(this.kind, describeKind(node));
+    setText(this.version, node.firmware ? `Firmware ${node.firmware.version}` : "");
+    this.script.hidden = !node.scripted;
+    drawHeartbeat(this.heartbeat, node, this.boards.clock.now());
+    drawBars(this.bars, node);
+    drawNotes(this.notes, node);
+    this.buttons.draw(node);
+    this.drawPodList();
+  }
+
+  drawPodList() {
+    const { state, maxPods } = this.boards;
+    const all = state.podsOnNode(this.name);
+    const wanted = [...all.values()].toSorted(comparePods).slice(0, this.expanded ? Infinity : maxPods);
+    const shown = this.places.arrange(indexBy(wanted, (pod) => pod.key), all);
+    drawPods(this.pods, shown, ROVING);
+    this.more.hidden = all.size <= (this.expanded ? maxPods : shown.size);
+    setText(this.more, this.expanded ? "Show fewer" : `Show ${all.size - shown.size} more`);
+  }
+
+  togglePodList() {
+    this.expanded = !this.expanded;
+    this.places.release();
+    this.drawPodList();
+    this.boards.focus.refresh();
+  }
+}
+
+/**
+ * Order pods by name, with the failing ones first.
+ * @param {PodRecord} a
+ * @param {PodRecord} b
+ */
 export function comparePods(a, b) {
   return Number(b.tone === "bad") - Number(a.tone === "bad") || compareNames(a.key, b.key);
 }
 
+/**
+ * @param {Element} list
+ * @param {NodeRecord} node
+ */
 function drawNotes(list, node) {
-  const titles = new Map([
-    ...abnormalConditions(node).map(({ type, value, reason, message }) => [`${type}=${value}`, `${reason}: ${message}`]),
-    ...node.taints.map((taint) => [taint.replace(/^node\.kubernetes\.io\//, ""), `taint ${taint}`]),
-  ]);
-  sync(list, [...titles.keys()], (text) => h("li", {}, text), (item, text) => set(item, "title", titles.get(text)));
+  /** @type {Map<string, string>} */
+  const titles = new Map();
+  for (const { type, value, reason, message } of abnormalConditions(node)) titles.set(`${type}=${value}`, `${reason}: ${message}`);
+  for (const taint of node.taints) titles.set(taint.replace(/^node\.kubernetes\.io\//, ""), `taint ${taint}`);
+  sync(list, titles, (_, text) => h("li", {}, text), (item, title) => set(item, "title", title));
 }

@@ -1,29 +1,42 @@
 // Summaries of a node's state and usage, shared by the cards, the tiles, the map and the detail view.
 
+/** @import { NodeRecord, PodRecord } from "./objects.js" */
 import { RESOURCES, formatAmount } from "./quantities.js";
 
+/** @typedef {{state: "bad" | "degraded" | "good", text: string, failing: number}} Health */
+
+/** @type {Record<string, string>} */
 const READY = { True: "Ready", False: "Not ready", Unknown: "Unreachable" };
 // A test keeps these names equal to the faults that silence a node, in fault_kinds.py.
 const OUTAGES = new Map([["stopped", "Powered off"], ["partitioned", "Disconnected"], ["flapping", "Flapping"]]);
 
+/**
+ * @param {number} count
+ * @param {string} noun
+ */
 export function pluralize(count, noun) {
   return `${count} ${noun}${count === 1 ? "" : "s"}`;
 }
 
-/** Return {state, text, failing}. The state is "bad" (not ready), "degraded" or "good", and `failing` counts pods. */
+/**
+ * The state of a node that is not ready is "bad". `failing` counts pods.
+ * @param {NodeRecord} node
+ * @param {PodRecord[]} pods
+ * @returns {Health}
+ */
 export function nodeHealth(node, pods) {
   const ready = node.ready === "True";
   const problems = [];
-  const failing = [...pods].filter((pod) => pod.tone === "bad").length;
+  const failing = pods.filter((pod) => pod.tone === "bad").length;
   const [faultKind] = node.fault.split(":");
   const outage = OUTAGES.get(faultKind);
   if (node.fault) problems.push(outage?.toLowerCase() ?? node.fault);
   if (ready && !outage && node.forecast?.late) problems.push("heartbeat late");
   if (node.deleting) problems.push("being deleted");
   if (node.cordoned) problems.push("cordoned");
+  if (node.firmware?.state) problems.push(describeUpdate(node.firmware));
   if (ready) {
-    const describe = ({ type, reason }) => (type === "FirmwareUpdate" ? `updating firmware (${reason})` : type);
-    problems.push(...abnormalConditions(node).map(describe));
+    problems.push(...abnormalConditions(node).map(({ type }) => type).filter((type) => type !== "FirmwareUpdate"));
     if (failing) problems.push(`${pluralize(failing, "pod")} failing`);
   }
   // The Ready condition stays True until the node controller notices the missing heartbeats.
@@ -35,9 +48,26 @@ export function nodeHealth(node, pods) {
   return { state: ready ? readyState : "bad", text: words.join(", "), failing };
 }
 
-/** Return the names of nodes, worst first. */
-export function sortByHealth(names, nodes) {
-  const rank = ({ health, forecast, fault }) => [
+/**
+ * Describe a firmware update that is under way or has gone wrong.
+ * @param {Sim.Firmware} firmware
+ */
+export function describeUpdate({ state, step }) {
+  const updating = step ? `updating firmware (${step})` : "updating firmware";
+  return { "": "", updating, "rolled-back": "firmware rolled back", failed: "firmware update failed" }[state];
+}
+
+/**
+ * Return the nodes, worst first.
+ * @param {NodeRecord[]} nodes
+ */
+export function sortByHealth(nodes) {
+  return nodes.map((node) => ({ node, rank: rankHealth(node) })).toSorted((a, b) => a.rank - b.rank).map(({ node }) => node);
+}
+
+/** @param {NodeRecord} node */
+function rankHealth({ health, forecast, fault }) {
+  return [
     health.state === "bad" && forecast?.deadlines?.length, // It is about to lose its pods.
     health.state === "bad",
     fault || forecast?.late, // A flapping node counts even while it is connected.
@@ -45,15 +75,17 @@ export function sortByHealth(names, nodes) {
     health.state === "degraded",
     true,
   ].findIndex(Boolean);
-  const ranks = new Map(names.map((name) => [name, rank(nodes.get(name))]));
-  return names.toSorted((a, b) => ranks.get(a) - ranks.get(b));
 }
 
-/** Describe a node as in "esp32-s3 · control plane". */
+/**
+ * Describe a node as in "esp32-s3 · control plane".
+ * @param {NodeRecord} node
+ */
 export function describeKind(node) {
   return [node.board, node.controlPlane && "control plane"].filter(Boolean).join(" · ");
 }
 
+/** @param {NodeRecord} node */
 export function abnormalConditions(node) {
   return node.conditions.filter(({ type, value, reason }) => {
     if (type === "Ready") return value !== "True";
@@ -63,16 +95,26 @@ export function abnormalConditions(node) {
   });
 }
 
-/** Return the percentage that is used, and the formatted amounts, for each resource that the node has. */
+/**
+ * Return the percentage that is used, and the formatted amounts, for each resource that the node has.
+ * @param {NodeRecord} node
+ */
 export function nodeUsage(node) {
-  if (!node.free) return []; // Some of its pods are unknown.
+  const amounts = node.free;
+  if (!amounts) return []; // Some of its pods are unknown.
   return RESOURCES.flatMap((resource, index) => {
     const title = node.reportsFree ? resource.title : resource.ordinary;
     const capacity = node.capacity[index];
     if (!title || !capacity) return [];
-    const free = node.free[index];
+    const free = amounts[index];
     const percent = Math.min(100, Math.max(0, Math.round((100 * (capacity - free)) / capacity)));
+    /** @param {number} amount */
     const format = (amount) => formatAmount(amount, resource);
     return [{ title, percent, used: format(Math.max(0, capacity - free)), free: format(free), capacity: format(capacity) }];
   });
+}
+
+/** @param {NodeRecord} node */
+export function findFullest(node) {
+  return nodeUsage(node).toSorted((a, b) => b.percent - a.percent).at(0);
 }

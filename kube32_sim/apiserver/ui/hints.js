@@ -1,5 +1,7 @@
 // The server's hints about pending pods, such as a request that exceeds every board.
 
+/** @import { Api } from "./api.js" */
+/** @import { PodRecord } from "./objects.js" */
 import { isRefusal } from "./api.js";
 import { $, sync } from "./dom.js";
 import { displayName } from "./kinds.js";
@@ -9,22 +11,28 @@ import { callout, explain } from "./why-tab.js";
 const MAX_EXPLAINED = 3; // an Explanation evaluates every node
 
 export class Hints {
+  /** @param {Api} api */
   constructor(api) {
     this.api = api;
+    /** @type {PodRecord[]} */
     this.pods = [];
     this.signature = "";
     this.poller = new Poller("hints", (signal) => this.load(signal), Infinity);
   }
 
-  /** Choose the pending pods to ask about: those with the largest memory requests, and one for each distinct request. */
+  /**
+   * Choose the pending pods to ask about: those with the largest memory requests, and one for each distinct request.
+   * @param {PodRecord[]} pending
+   */
   update(pending) {
     const byRequest = Map.groupBy(pending.filter((pod) => pod.unschedulable), (pod) => pod.request.join());
-    this.pods = [...byRequest.values()].map(([pod]) => pod).sort((a, b) => b.request[0] - a.request[0]).slice(0, MAX_EXPLAINED);
+    this.pods = [...byRequest.values()].map(([pod]) => pod).toSorted((a, b) => b.request[0] - a.request[0]).slice(0, MAX_EXPLAINED);
     const signature = JSON.stringify(this.pods.map((pod) => [pod.key, pod.message]));
     if (signature !== this.signature) this.poller.invalidate();
     this.signature = signature;
   }
 
+  /** @param {AbortSignal} signal */
   async load(signal) {
     const texts = [];
     for (const pod of this.pods) {
@@ -32,10 +40,10 @@ export class Hints {
         const { hints = [] } = await explain(this.api, pod, signal);
         texts.push(...hints.map((hint) => `${displayName(pod)}: ${hint}`));
       } catch (error) {
-        // If the pod is gone, or the user may not create Explanations, the pod's Why tab says so.
+        // If the pod is gone, or the user may not create Explanations, there is nothing to add.
         if (!isRefusal(error)) throw error;
       }
     }
-    sync($("hints"), texts, callout);
+    sync($("hints"), new Set(texts), callout);
   }
 }

@@ -1,15 +1,21 @@
 // The layout of a narrow window, which has one column: problems and workloads come before the list of all nodes.
 
+/** @import { Clock } from "./clock.js" */
+/** @import { State } from "./state.js" */
 import { $ } from "./dom.js";
 import { NodeProblems } from "./node-problems.js";
 
 const NARROW = matchMedia("(max-width: 60rem)"); // as in the style sheets
 
-/** Calls onChange() when the window becomes narrow or wide. */
 export class Layout {
+  /**
+   * @param {State} state
+   * @param {Clock} clock
+   * @param {() => void} onChange Called when the window becomes narrow or wide.
+   */
   constructor(state, clock, onChange) {
     this.state = state;
-    this.problems = new NodeProblems($("top-problems"), state, clock, "among the nodes below");
+    this.problems = new NodeProblems("top-problems", clock, "among the nodes below");
     this.placePanels();
     NARROW.addEventListener("change", () => {
       this.placePanels();

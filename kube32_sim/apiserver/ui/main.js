@@ -1,6 +1,8 @@
 // Entry point. Watches update the state, and changes are rendered in the next animation frame.
 
+/** @import { Change } from "./state.js" */
 import { Access } from "./access.js";
+import { showWarnings } from "./alerts.js";
 import { Api } from "./api.js";
 import { Clock } from "./clock.js";
 import { Details } from "./details.js";
@@ -11,10 +13,11 @@ import { Heartbeats, drawTimers } from "./heartbeats.js";
 import { Hints } from "./hints.js";
 import { EVENTS, KINDS } from "./kinds.js";
 import { Layout } from "./layout.js";
-import { PageLocation, markSelected, startAfresh } from "./location.js";
+import { PageLocation, markSelected, redrawLinks, startAfresh } from "./location.js";
 import { setUpNamespaces } from "./namespaces.js";
 import { Nodes } from "./nodes.js";
 import { Panels } from "./panels.js";
+import { followPermissions } from "./permissions.js";
 import { followInput, isInUse } from "./places.js";
 import { Poller } from "./poller.js";
 import { Preview } from "./preview.js";
@@ -27,10 +30,11 @@ setUpTheme();
 ignoreStrayDoubleClicks();
 followInput();
 const page = new PageLocation(onNavigate);
-const api = new Api(page.settings.namespace, startAfresh);
+const api = new Api(page.settings.namespace, startAfresh, showWarnings);
+const permissions = followPermissions(api, onPermissions);
 const clock = new Clock(api, onTime, pollSoon);
 const dirty = { all: false, settings: false, waiting: false, events: false, nodes: new Set() };
-const state = new State(onChange);
+const state = new State(onChange, api.namespace);
 const nodes = new Nodes(state, api, page, clock, () => onRedraw("settings"));
 const details = new Details(state, api, page, clock);
 const heartbeats = new Heartbeats(state, api, clock);
@@ -39,35 +43,31 @@ const lists = [devices, createFirmwareList(api), createWorkloadList(api), create
 const panels = new Panels(state, clock);
 const layout = new Layout(state, clock, onNavigate);
 const hints = new Hints(api);
-new Preview(api);
+const preview = new Preview(api);
 
-const nodeWatch = new Watch(api, KINDS.get("Node"), {
-  list: (items) => state.listNodes(items),
-  event: (type, object) => state.nodeEvent(type, object),
-});
-const podWatch = new Watch(api, KINDS.get("Pod"), {
-  list: (items) => state.listPods(items, api.namespace),
-  event: (type, object) => state.podEvent(type, object),
-});
-const eventWatch = new Watch(api, EVENTS, {
-  list: (items) => state.listEvents(items),
-  event: (type, object) => state.eventEvent(type, object),
-});
+const nodeWatch = new Watch(api, KINDS.Node, state.listNodes.bind(state), state.nodeEvent.bind(state));
+const podWatch = new Watch(api, KINDS.Pod, state.listPods.bind(state), state.podEvent.bind(state));
+const eventWatch = new Watch(api, EVENTS, state.listEvents.bind(state), state.eventEvent.bind(state));
 const watches = [nodeWatch, podWatch, eventWatch];
-const access = new Access(api, watches);
+const access = new Access(api, watches, lists);
 const server = new Poller("server", () => api.probe(), 0);
-const freshness = new Freshness(server, () => access.listRequired());
-freshness.add($("cluster"), [nodeWatch, podWatch, heartbeats.poller, clock.poller, setUpNamespaces(api, page)]);
-freshness.add($("waiting").closest("section"), [podWatch, hints.poller]);
+const freshness = new Freshness(server, access);
+freshness.add($("cluster"), [nodeWatch, podWatch, heartbeats.poller, clock.poller, permissions, setUpNamespaces(api, page)]);
+freshness.add($("waiting-panel"), [podWatch, hints.poller]);
 freshness.add($("details"), [details.poller, nodeWatch, podWatch]);
 freshness.add($("activity"), [eventWatch]);
 for (const list of lists) freshness.add(list.section, [...list.pollers, nodeWatch, podWatch]);
-const polled = [...freshness.pollers].filter((poller) => poller !== server && !watches.includes(poller));
+const polled = [...freshness.pollers].filter((poller) => poller !== server && !(poller instanceof Watch));
+const followingChanges = polled.filter((poller) => ![hints.poller, clock.poller, permissions].includes(poller));
 
 // Rendering
 
 let frame = 0;
 
+/**
+ * @param {Change} kind
+ * @param {string} [name]
+ */
 function onChange(kind, name) {
   if (kind === "node" || kind === "forecast") dirty.nodes.add(name);
   else dirty[kind] = true;
@@ -75,15 +75,25 @@ function onChange(kind, name) {
   if (kind !== "forecast") pollSoon(); // Each renewal by a script would otherwise reload everything.
 }
 
+/** @param {number} now */
 function onTime(now) {
   drawTimers(now);
   panels.drawAges();
   nodes.map.drawCaption();
 }
 
+/** @param {"all" | "settings" | "events"} part */
 function onRedraw(part) {
   dirty[part] = true;
   frame ||= requestAnimationFrame(draw);
+}
+
+function onPermissions() {
+  redrawLinks();
+  details.navigate();
+  preview.drawAccess();
+  pollSoon();
+  onRedraw("all");
 }
 
 function onNavigate() {
@@ -103,6 +113,7 @@ function draw() {
     nodes.draw((name) => dirty.all || dirty.nodes.has(name));
     layout.drawProblems();
     markSelected($("nodes"), page.settings.selected);
+    nodes.map.drawCaption();
   }
   if (dirty.all || dirty.waiting) {
     panels.drawPending();
@@ -124,6 +135,7 @@ function draw() {
 for (const poller of freshness.pollers) poller.addEventListener("change", () => onStatus(poller));
 for (const watch of watches) watch.addEventListener("interrupted", () => reset(polled)); // The server may be a new one.
 
+/** @param {Poller} poller */
 function onStatus(poller) {
   // Connections that were open during an outage may be dead.
   if (poller === server && server.status === "stale") reset([...watches, ...polled]);
@@ -133,9 +145,10 @@ function onStatus(poller) {
 }
 
 function pollSoon() {
-  for (const poller of polled) if (poller !== hints.poller && poller !== clock.poller) poller.invalidate();
+  for (const poller of followingChanges) poller.invalidate();
 }
 
+/** @param {Iterable<Poller>} pollers */
 function reset(pollers) {
   api.groups = null; // The server may come back with another profile.
   for (const poller of pollers) poller.reset();
@@ -156,6 +169,7 @@ otherWindows.addEventListener("message", ({ data: isOtherWatching }) => {
   setWatching(!isOtherWatching);
 });
 
+/** @param {boolean} mayWatch */
 function setWatching(mayWatch) {
   for (const watch of watches) {
     watch.mayWatch = mayWatch;

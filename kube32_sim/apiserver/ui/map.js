@@ -1,21 +1,15 @@
 // The compact map, for large clusters: one cell per node, scaled to fit the window.
 
-import { $, h, setText, set, sync } from "./dom.js";
-import { nodeUsage, pluralize } from "./health.js";
+/** @import { Clock } from "./clock.js" */
+/** @import { NodeRecord } from "./objects.js" */
+/** @import { State } from "./state.js" */
+import { $, findTarget, h, setText, set, sync } from "./dom.js";
+import { findFullest, pluralize } from "./health.js";
 import { describeRenewal } from "./heartbeats.js";
 import { objectLink } from "./location.js";
 import { NodeProblems } from "./node-problems.js";
 import { RovingFocus } from "./roving.js";
-
-const USAGE_STEPS = [25, 50, 75, 90]; // percent
-const PROBLEM_SHADES = [["bad", "Not ready"], ["degraded", "Degraded"]];
-const LEGENDS = {
-  state: new Map([...PROBLEM_SHADES, ["busy", "Ready, with pods"], ["idle", "Ready, no pods"]]),
-  usage: new Map([
-    ...PROBLEM_SHADES,
-    ["usage-0", "0–24% used"], ["usage-1", "25–49%"], ["usage-2", "50–74%"], ["usage-3", "75–89%"], ["usage-4", "90%+"],
-  ]),
-};
+import { chooseColoring } from "./shades.js";
 
 // Cell sizes in pixels, including the gap.
 const MAX_SQUARE = 22; // leaves room for Events below 500 nodes
@@ -24,67 +18,86 @@ const MIN_HEIGHT = 240;
 const SPACE_BELOW = 44; // for the caption
 
 export class NodeMap {
+  /**
+   * @param {State} state
+   * @param {Clock} clock
+   */
   constructor(state, clock) {
     this.state = state;
     this.clock = clock;
-    this.color = "state";
+    this.drawnLegend = "";
     this.grid = $("map");
     this.gridFocus = new RovingFocus(this.grid);
-    this.problems = new NodeProblems($("node-problems"), state, clock, "marked on the map");
+    this.problems = new NodeProblems("node-problems", clock, "marked on the map");
+    /** @type {HTMLElement | null} The cell that has the pointer or the focus. */
+    this.pointed = null;
     for (const type of ["pointerover", "focusin"]) {
-      this.grid.addEventListener(type, (event) => {
-        this.pointed = event.target.closest("a") ?? this.pointed;
-        this.drawCaption();
-      });
+      this.grid.addEventListener(type, (event) => this.pointAt(findTarget(event, "a") ?? this.pointed));
     }
+    this.grid.addEventListener("pointerleave", () => this.pointAt(null));
     new ResizeObserver(() => requestAnimationFrame(() => this.fit())).observe($("map-head"));
     addEventListener("resize", () => this.fit());
   }
 
-  /** Show the named nodes, colored by "state" or "usage". Existing cells are updated only if `isDirty(name)`. */
-  draw(names, isDirty, color) {
-    const recolor = color !== this.color;
-    this.color = color;
+  /**
+   * Show some nodes. Existing cells are updated only if `isDirty(name)`.
+   * @param {Map<string, NodeRecord>} nodes
+   * @param {(name: string) => boolean} isDirty
+   * @param {string} color The value of the menu.
+   */
+  draw(nodes, isDirty, color) {
+    const { legend, shadeOf } = chooseColoring(color, this.state);
+    const recolor = JSON.stringify(legend) !== this.drawnLegend;
+    this.drawnLegend = JSON.stringify(legend);
     const countBefore = this.grid.childElementCount;
+    /** @type {Map<string | undefined, number>} */
     const counts = new Map();
-    sync(this.grid, names, createCell, (cell, name) => {
-      if (recolor || isDirty(name) || !cell.shade) this.updateCell(cell, this.state.nodes.get(name));
-      counts.set(cell.shade, (counts.get(cell.shade) ?? 0) + 1);
+    sync(this.grid, nodes, createCell, (cell, node) => {
+      if (recolor || isDirty(node.name) || !cell.dataset.shade) this.updateCell(cell, node, shadeOf(node));
+      const { shade } = cell.dataset;
+      counts.set(shade, (counts.get(shade) ?? 0) + 1);
     });
-    this.problems.draw(names.map((name) => this.state.nodes.get(name)).filter((node) => node.health.state !== "good" || node.scripted));
-    this.drawLegend(counts);
-    this.drawCaption();
+    this.problems.draw([...nodes.values()].filter((node) => node.health.state !== "good" || node.scripted));
+    sync($("legend"), new Map(Object.entries(legend)), createLegendItem, (item, label, shade) => {
+      const [, text, count] = item.children;
+      setText(text, label);
+      setText(count, String(counts.get(shade) ?? 0));
+    });
     this.gridFocus.refresh();
-    if (names.length !== countBefore) this.fit();
+    if (nodes.size !== countBefore) this.fit();
   }
 
-  updateCell(cell, node) {
-    const pods = [...this.state.podsOnNode(node.name).values()].filter((pod) => !pod.finished);
-    const [fullest] = nodeUsage(node).sort((a, b) => b.percent - a.percent);
-    const usage = fullest ? `${fullest.title} ${fullest.percent}%` : "";
-    const podCount = pluralize(pods.length, "pod");
-    const healthy = node.health.state === "good";
-    if (!healthy) cell.shade = node.health.state;
-    else if (this.color === "usage") cell.shade = `usage-${USAGE_STEPS.filter((step) => fullest?.percent >= step).length}`;
-    else cell.shade = pods.length ? "busy" : "idle";
-    set(cell, "data-shade", cell.shade);
+  /**
+   * @param {Element} cell
+   * @param {NodeRecord} node
+   * @param {string} shade
+   */
+  updateCell(cell, node, shade) {
+    const fullest = findFullest(node);
+    const facts = [
+      node.health.text,
+      node.scripted && "run by a script",
+      node.board,
+      node.firmware && `firmware ${node.firmware.version}`,
+      pluralize(this.state.countActivePods(node.name), "pod"),
+      fullest && `${fullest.title} ${fullest.percent}% used`,
+    ];
+    set(cell, "data-shade", shade);
     cell.toggleAttribute("data-script", node.scripted);
-    const facts = [node.health.text, node.scripted && "run by a script", node.board, podCount, usage && `${usage} used`];
     set(cell, "aria-label", `${node.name}: ${facts.filter(Boolean).join(", ")}`);
   }
 
-  drawLegend(counts) {
-    const labels = LEGENDS[this.color];
-    const create = (shade) => h("li", {},
-      h("span", { class: "swatch", "data-shade": shade, "aria-hidden": "true" }), labels.get(shade), h("strong"));
-    sync($("legend"), [...labels.keys()], create, (item, shade) => setText(item.lastElementChild, String(counts.get(shade) ?? 0)));
+  /** @param {HTMLElement | null} cell */
+  pointAt(cell) {
+    this.pointed = cell;
+    this.drawCaption();
   }
 
   drawCaption() {
-    const cell = this.pointed?.isConnected ? this.pointed : null;
-    const forecast = this.state.forecasts.get(cell?.dataset.name);
+    const cell = this.pointed?.isConnected ? this.pointed : this.grid.querySelector("[aria-current]");
+    const forecast = this.state.forecasts.get(cell?.getAttribute("data-name") ?? "");
     const renewal = forecast ? `, ${describeRenewal(forecast, this.clock.now())}` : "";
-    setText($("map-caption"), cell ? cell.ariaLabel + renewal : "Select a node to see its details.");
+    setText($("map-caption"), cell ? `${cell.ariaLabel}${renewal}` : "Select a node to see its details.");
   }
 
   /** Choose the largest cells with which the whole map fits in the window. */
@@ -93,6 +106,7 @@ export class NodeMap {
     if (!count) return;
     const { width, top } = this.grid.getBoundingClientRect();
     const height = Math.max(MIN_HEIGHT, innerHeight - (top + scrollY) - SPACE_BELOW);
+    /** @param {number} size */
     const columns = (size) => Math.max(1, Math.floor(width / size));
     let size = MAX_SQUARE;
     while (size > MIN_SQUARE && Math.ceil(count / columns(size)) * size > height) size--;
@@ -104,6 +118,15 @@ export class NodeMap {
   }
 }
 
-function createCell(name) {
+/**
+ * @param {string} _label
+ * @param {string} shade
+ */
+function createLegendItem(_label, shade) {
+  return h("li", {}, h("span", { class: "swatch", "data-shade": shade, "aria-hidden": "true" }), h("span"), h("strong"));
+}
+
+/** @param {NodeRecord} node */
+function createCell({ name }) {
   return objectLink({ kind: "Node", name }, { tabindex: "-1", "data-name": name });
 }

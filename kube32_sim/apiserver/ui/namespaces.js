@@ -1,5 +1,7 @@
 // The control that limits the page to a namespace.
 
+/** @import { Api } from "./api.js" */
+/** @import { PageLocation } from "./location.js" */
 import { isRefusal } from "./api.js";
 import { $, h, setText, sync } from "./dom.js";
 import { Poller } from "./poller.js";
@@ -8,7 +10,11 @@ const PATH = "api/v1/namespaces";
 const MAX_SUGGESTIONS = 500;
 const MISSING_INTERVAL_MS = 2000;
 
-/** Return the poller that checks whether the chosen namespace exists. */
+/**
+ * Return the poller that checks whether the chosen namespace exists.
+ * @param {Api} api
+ * @param {PageLocation} page
+ */
 export function setUpNamespaces(api, page) {
   $("namespace").value = api.namespace;
   $("namespace-form").addEventListener("submit", (event) => {
@@ -17,8 +23,10 @@ export function setUpNamespaces(api, page) {
   });
   $("namespace").addEventListener("focus", async () => {
     // A user who may not list namespaces can still type one.
-    const { items = [] } = await api.request("GET", PATH, { query: { limit: MAX_SUGGESTIONS } }).catch(() => ({}));
-    sync($("namespaces"), items.map(({ metadata }) => metadata.name), (value) => h("option", { value }));
+    /** @type {Promise<Kube.List<Kube.Item>>} */
+    const request = api.request("GET", PATH, { query: { limit: MAX_SUGGESTIONS } });
+    const { items } = await request.catch(() => ({ items: [] }));
+    sync($("namespaces"), new Set(items.map(({ metadata }) => metadata.name)), (value) => h("option", { value }));
   });
   const poller = new Poller("namespace", async (signal) => {
     let isMissing = false;
@@ -28,7 +36,7 @@ export function setUpNamespaces(api, page) {
       if (!isRefusal(error)) throw error;
     }
     poller.intervalMs = isMissing ? MISSING_INTERVAL_MS : Infinity; // Any change in the namespace triggers a poll.
-    setText($("no-namespace"), isMissing ? `There is no namespace ${api.namespace}.` : "");
+    setText($("no-namespace"), isMissing ? `There is no namespace ${api.namespace}. Clear the field to see all namespaces.` : "");
   }, Infinity);
   return poller;
 }

@@ -1,6 +1,8 @@
 // A short list of the nodes that need attention, above the map or at the top of a narrow page.
 
-import { h, setText, set, sync } from "./dom.js";
+/** @import { Clock } from "./clock.js" */
+/** @import { NodeRecord } from "./objects.js" */
+import { $, h, indexBy, setText, set, sync } from "./dom.js";
 import { sortByHealth } from "./health.js";
 import { drawHeartbeat } from "./heartbeats.js";
 import { compareNames } from "./kinds.js";
@@ -10,32 +12,42 @@ import { createScriptTag } from "./widgets.js";
 
 const MAX_LISTED = 6;
 
-/** Fills `list`. The element after it counts the nodes that are left out, followed by `whereElse`. */
 export class NodeProblems {
-  constructor(list, state, clock, whereElse) {
-    Object.assign(this, { list, state, clock, whereElse });
-    this.focus = new RovingFocus(list);
+  /**
+   * @param {string} id That of the list. The element `more-ID` counts the nodes that are left out.
+   * @param {Clock} clock
+   * @param {string} whereElse Where the user finds those.
+   */
+  constructor(id, clock, whereElse) {
+    this.list = $(id);
+    this.more = $(`more-${id}`);
+    this.clock = clock;
+    this.whereElse = whereElse;
+    this.focus = new RovingFocus(this.list);
   }
 
-  /** List the worst of the node records. */
+  /**
+   * List the worst of the nodes.
+   * @param {NodeRecord[]} nodes
+   */
   draw(nodes) {
-    const listed = sortByHealth(nodes.map(({ name }) => name).sort(compareNames), this.state.nodes).slice(0, MAX_LISTED);
-    sync(this.list, listed, createItem, (item, name) => {
-      const node = this.state.nodes.get(name);
+    const listed = sortByHealth(nodes.toSorted((a, b) => compareNames(a.name, b.name))).slice(0, MAX_LISTED);
+    sync(this.list, indexBy(listed, (node) => node.name), createItem, (item, node) => {
       const [head, badge, heartbeat] = item.children;
-      head.lastElementChild.hidden = !node.scripted;
+      const [, script] = head.children;
+      script.toggleAttribute("hidden", !node.scripted);
       set(item, "data-state", node.health.state);
       setText(badge, node.health.text);
       drawHeartbeat(heartbeat, node, this.clock.now());
     });
     this.focus.refresh();
-    const more = this.list.nextElementSibling;
-    more.hidden = nodes.length === listed.length;
-    setText(more, `and ${nodes.length - listed.length} more, ${this.whereElse}`);
+    this.more.hidden = nodes.length === listed.length;
+    setText(this.more, `and ${nodes.length - listed.length} more, ${this.whereElse}`);
   }
 }
 
-function createItem(name) {
+/** @param {NodeRecord} node */
+function createItem({ name }) {
   return h("li", {},
     h("div", { class: "head" }, objectLink({ kind: "Node", name }, { tabindex: "-1" }, name), createScriptTag()),
     h("span", { class: "badge" }),

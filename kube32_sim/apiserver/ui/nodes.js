@@ -1,10 +1,18 @@
 // The nodes section: its filter, and the choice between cards, tiles, the map and a list of pods.
 
+/** @import { Api } from "./api.js" */
+/** @import { Clock } from "./clock.js" */
+/** @import { Subject } from "./filter.js" */
+/** @import { PageLocation } from "./location.js" */
+/** @import { NodeRecord, PodRecord } from "./objects.js" */
+/** @import { State } from "./state.js" */
 import { Boards, comparePods } from "./boards.js";
-import { $, setText } from "./dom.js";
+import { $, indexBy, setText } from "./dom.js";
+import { applyFilter } from "./filter.js";
 import { abnormalConditions, describeKind, pluralize, sortByHealth } from "./health.js";
-import { compareNames } from "./kinds.js";
+import { KINDS, compareNames } from "./kinds.js";
 import { NodeMap } from "./map.js";
+import { describeDenial } from "./permissions.js";
 import { Places } from "./places.js";
 import { RovingFocus } from "./roving.js";
 import { Tiles } from "./tiles.js";
@@ -14,17 +22,33 @@ import { drawPods } from "./widgets.js";
 const MAX_CARDS = 6;
 const MAX_TILES = 72;
 const MAX_PODS = 200;
-const POD_FILTERS = new Map([
-  ["all-pods", () => true],
-  ["running-pods", (pod) => pod.tone === "good"],
-  ["unready-pods", (pod) => !["good", "done"].includes(pod.tone)],
-  ["pending-pods", (pod) => pod.pending],
-  ["failing-pods", (pod) => pod.tone === "bad"],
-]);
-const CONTROLS = ["filter", "only", "view", "color"];
+/** @type {Record<string, (node: NodeRecord, state: State) => boolean>} */
+const NODE_CHOICES = {
+  all: () => true,
+  unready: (node) => node.ready !== "True",
+  unhealthy: (node) => node.health.state !== "good",
+  pods: (node, state) => state.podsOnNode(node.name).size > 0,
+  scripts: (node) => node.scripted,
+};
+/** @type {Record<string, (pod: PodRecord) => boolean>} */
+const POD_CHOICES = {
+  "all-pods": () => true,
+  "running-pods": (pod) => pod.tone === "good",
+  "unready-pods": (pod) => !["good", "done"].includes(pod.tone),
+  "pending-pods": (pod) => pod.pending,
+  "failing-pods": (pod) => pod.tone === "bad",
+};
+const MENUS = /** @type {const} */ (["only", "view", "color"]);
+const CONTROLS = /** @type {const} */ (["filter", ...MENUS]);
 
-/** Calls redraw() when it needs to be drawn although no object has changed. */
 export class Nodes {
+  /**
+   * @param {State} state
+   * @param {Api} api
+   * @param {PageLocation} page
+   * @param {Clock} clock
+   * @param {() => void} redraw Called when the section needs to be drawn although no object has changed.
+   */
   constructor(state, api, page, clock, redraw) {
     this.state = state;
     this.page = page;
@@ -32,6 +56,7 @@ export class Nodes {
     this.tiles = new Tiles(state, clock);
     this.map = new NodeMap(state, clock);
     this.podFocus = new RovingFocus($("pod-list"));
+    /** @type {string[]} */
     this.sortedNames = [];
     this.places = new Places($("nodes"), redraw);
     this.chosen = ""; // the values of the controls at the last draw
@@ -41,26 +66,27 @@ export class Nodes {
     }
   }
 
+  /** @param {typeof CONTROLS[number]} id */
   onInput(id) {
     if ($(id).value !== this.page.settings[id]) this.page.update({ [id]: $(id).value });
   }
 
   /** Set the controls from the URL. A value that a menu does not offer selects its first option. */
   drawControls() {
-    for (const id of CONTROLS) {
-      if ($(id).value !== this.page.settings[id]) $(id).value = this.page.settings[id];
-      if ($(id).selectedIndex === -1) $(id).selectedIndex = 0;
-    }
+    for (const id of CONTROLS) if ($(id).value !== this.page.settings[id]) $(id).value = this.page.settings[id];
+    for (const id of MENUS) if ($(id).selectedIndex === -1) $(id).selectedIndex = 0;
   }
 
   /** Sort the names again, after nodes were added or deleted. */
   sort() {
-    this.sortedNames = [...this.state.nodes.keys()].sort(compareNames);
+    this.sortedNames = [...this.state.nodes.keys()].toSorted(compareNames);
   }
 
-  /** Show the nodes or pods that match the filter. Nodes that are already shown are updated only if `isDirty(name)`. */
+  /**
+   * Show the nodes or pods that match the filter. Nodes that are already shown are updated only if `isDirty(name)`.
+   * @param {(name: string) => boolean} isDirty
+   */
   draw(isDirty) {
-    const words = $("filter").value.toLowerCase().replace(/\bnot\s+ready\b/g, "notready").split(/\s+/).filter(Boolean);
     const { only, showsPods, state } = this;
     if (state.denied.has("nodes")) $("only").value = only;
     const chosen = CONTROLS.map((id) => $(id).value).join();
@@ -69,51 +95,64 @@ export class Nodes {
       this.view = "";
     }
     this.chosen = chosen;
-    const matches = showsPods ? this.listPods(words, only) : this.listNodes(words, only);
+    const pods = showsPods ? this.listPods() : [];
+    const nodes = showsPods ? [] : this.listNodes();
+    const shownPods = showsPods ? this.places.arrange(indexBy(pods.slice(0, MAX_PODS), (pod) => pod.key), state.pods) : new Map();
     // A node that no longer matches stays as well, or else its neighbor's buttons would take the place of its own.
-    const all = showsPods ? state.pods : state.nodes;
-    const shown = this.places.arrange(showsPods ? matches.slice(0, MAX_PODS) : matches, (key) => all.has(key));
-    const names = showsPods ? [] : shown;
-    const keepsCards = this.view === "cards" && this.places.isHeld && names.length <= MAX_TILES;
-    const view = (this.view = keepsCards ? "cards" : chooseView(names.length));
-    setText($("boards-title"), this.showsPods ? "Pods" : "Nodes");
-    setText($("scope"), describeScope(this.state));
-    for (const option of $("only").options) option.disabled = this.state.denied.has("nodes") && !POD_FILTERS.has(option.value);
-    $("view").hidden = this.showsPods;
+    const shownNodes = showsPods ? new Map() : this.places.arrange(indexBy(nodes, (node) => node.name), state.nodes);
+    setText($("boards-title"), showsPods ? "Pods" : "Nodes");
+    setText($("scope"), describeScope(state));
+    for (const option of $("only").options) option.disabled = state.denied.has("nodes") && option.value in NODE_CHOICES;
+    $("view").hidden = showsPods;
+    this.drawNodes(shownNodes, isDirty);
+    drawPods($("pod-list"), shownPods, { tabindex: "-1" });
+    this.podFocus.refresh();
+    setText($("more-pods"), pods.length > shownPods.size ? `and ${pods.length - shownPods.size} more` : "");
+    if (showsPods) this.drawCount("pod", pods.length, state.pods.size);
+    else this.drawCount("node", nodes.length, state.nodes.size);
+  }
+
+  /**
+   * @param {Map<string, NodeRecord>} nodes
+   * @param {(name: string) => boolean} isDirty
+   */
+  drawNodes(nodes, isDirty) {
+    const keepsCards = this.view === "cards" && this.places.isHeld && nodes.size <= MAX_TILES;
+    const view = (this.view = keepsCards ? "cards" : chooseView(nodes.size));
     $("tiles-view").hidden = view !== "tiles";
     $("map-view").hidden = $("color").hidden = view !== "map";
-    this.boards.draw(view === "cards" ? names : [], isDirty);
-    this.tiles.draw(view === "tiles" ? names : [], isDirty);
-    this.map.draw(view === "map" ? names : [], isDirty, $("color").value);
-    this.drawPodList(showsPods ? shown : [], showsPods ? matches.length - shown.length : 0);
-    this.drawCount(showsPods ? "pod" : "node", matches.length, all.size);
+    this.boards.draw(view === "cards" ? nodes : new Map(), isDirty);
+    this.tiles.draw(view === "tiles" ? nodes : new Map(), isDirty);
+    this.map.draw(view === "map" ? nodes : new Map(), isDirty, $("color").value);
   }
 
   /** Return what to show. A user who may not list nodes sees pods instead. */
   get only() {
     const chosen = $("only").value;
-    return this.state.denied.has("nodes") && !POD_FILTERS.has(chosen) ? "all-pods" : chosen;
+    return this.state.denied.has("nodes") && chosen in NODE_CHOICES ? "all-pods" : chosen;
   }
 
   get showsPods() {
-    return POD_FILTERS.has(this.only);
+    return this.only in POD_CHOICES;
   }
 
-  listNodes(words, only) {
-    return sortByHealth(this.sortedNames.filter((name) => this.matches(this.state.nodes.get(name), words, only)), this.state.nodes);
+  listNodes() {
+    const { state } = this;
+    const all = this.sortedNames.flatMap((name) => state.nodes.get(name) ?? []);
+    const matches = applyFilter(all, $("filter").value, (node) => describeNode(node, [...state.podsOnNode(node.name).values()]));
+    const isChosen = NODE_CHOICES[this.only];
+    return sortByHealth(matches.filter((node) => isChosen(node, state)));
   }
 
-  listPods(words, only) {
-    const matches = (pod) => matchesAll(words, [pod.node, ...describePod(pod)], pod.tone === "good");
-    return [...this.state.pods.values()].filter(POD_FILTERS.get(only)).filter(matches).sort(comparePods).map(({ key }) => key);
+  listPods() {
+    return applyFilter([...this.state.pods.values()], $("filter").value, describePod).filter(POD_CHOICES[this.only]).toSorted(comparePods);
   }
 
-  drawPodList(keys, omitted) {
-    drawPods($("pod-list"), keys.map((key) => this.state.pods.get(key)), { tabindex: "-1" });
-    this.podFocus.refresh();
-    setText($("more-pods"), omitted > 0 ? `and ${omitted} more` : "");
-  }
-
+  /**
+   * @param {"node" | "pod"} noun
+   * @param {number} shown
+   * @param {number} all
+   */
   drawCount(noun, shown, all) {
     const synced = this.state.synced.has(`${noun}s`);
     const label = shown === all ? pluralize(all, noun) : `${shown} of ${pluralize(all, noun)}`;
@@ -122,45 +161,50 @@ export class Nodes {
     const place = noun === "pod" && this.state.namespace ? "namespace" : "cluster";
     setText($("no-boards"), all ? `No ${noun}s match the filter.` : `The ${place} has no ${noun}s.`);
   }
-
-  matches(node, words, only) {
-    const pods = this.state.podsOnNode(node.name);
-    if (only === "unhealthy" && node.health.state === "good") return false;
-    if (only === "unready" && node.ready === "True") return false;
-    if (only === "scripts" && !node.scripted) return false;
-    if (only === "pods" && pods.size === 0) return false;
-    return !words.length || matchesAll(words, [...describeNode(node), ...[...pods.values()].flatMap(describePod)], node.ready === "True");
-  }
 }
 
-/** Return the texts in which the filter searches: what the page shows about a node, and what kubectl does. */
-function describeNode(node) {
-  const conditions = abnormalConditions(node).map(({ type, value }) => `${type}=${value}`);
-  return [node.name, ...node.labels, describeKind(node), node.health.text, ...node.columns, ...conditions, ...node.taints, node.scripted ? "script" : ""];
+/**
+ * Return what the filter searches: what the page shows about a node and its pods, and what the commands do.
+ * @param {NodeRecord} node
+ * @param {PodRecord[]} pods
+ * @returns {Subject}
+ */
+function describeNode(node, pods) {
+  const { firmware } = node;
+  const texts = [
+    node.name, describeKind(node), node.health.text, node.fault, node.scripted ? "script" : "", ...node.columns, ...node.taints,
+    ...abnormalConditions(node).map(({ type, value }) => `${type}=${value}`),
+    ...(firmware ? [`firmware=${firmware.version}`, firmware.state, firmware.state.replace("-", "")] : []),
+    ...pods.map(describePod).flatMap((pod) => pod.labels.concat(pod.texts)),
+  ];
+  return { labels: node.labels, texts, isReady: node.ready === "True" };
 }
 
+/**
+ * @param {PodRecord} pod
+ * @returns {Subject}
+ */
 function describePod(pod) {
-  return [pod.key, ...pod.labels, pod.shown, pod.phase, pod.ready, pod.unschedulable ? "Unschedulable" : "", pod.tone === "bad" ? "failing" : ""];
+  const texts = [pod.key, pod.node, pod.shown, pod.phase, pod.ready, pod.unschedulable ? "Unschedulable" : "", pod.tone === "bad" ? "failing" : ""];
+  return { labels: pod.labels, texts, isReady: pod.tone === "good" };
 }
 
-/** Say which pods are left out. */
+/**
+ * Say what is left out.
+ * @param {State} state
+ */
 function describeScope({ denied, namespace }) {
-  if (denied.has("pods")) return denied.has("nodes") ? "" : "You may not list pods, so the nodes are shown without their pods and usage.";
-  if (!namespace) return denied.has("nodes") ? "You may not list nodes." : "";
-  return `Showing only the namespace ${namespace}${denied.has("nodes") ? ". You may not list nodes." : ", so the usage of nodes is unknown."}`;
+  const sentences = [KINDS.Node, KINDS.Pod].filter(({ plural }) => denied.has(plural)).map((resource) => describeDenial([resource], namespace));
+  if (denied.has("pods")) {
+    if (!denied.has("nodes")) sentences.push("The nodes are shown without their pods and usage.");
+    if (!namespace) sentences.push("If you may in one namespace, choose it above.");
+  } else if (namespace) {
+    sentences.unshift(`Showing only the namespace ${namespace}${denied.has("nodes") ? "" : ", so the usage of nodes is unknown"}.`);
+  }
+  return sentences.join(" ");
 }
 
-/** A word may be any part of a text, unless a part could mean something else, as in "NotReady" or "app=web-2". */
-function matchesAll(words, texts, isReady) {
-  const includes = (word) => (text) => text.toLowerCase().includes(word);
-  // The key's prefix and a taint's effect are optional.
-  const isPair = (word) => (text) => `/${text}:`.toLowerCase().includes(word.endsWith("=") ? `/${word}` : `/${word}:`);
-  return words.every((word) => {
-    if (word === "ready" || word === "notready") return isReady === (word === "ready");
-    return texts.some(word.includes("=") ? isPair(word) : includes(word));
-  });
-}
-
+/** @param {number} count */
 function chooseView(count) {
   if (!count) return "";
   if ($("view").value !== "auto") return $("view").value;

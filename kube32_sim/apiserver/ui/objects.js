@@ -1,10 +1,17 @@
 // Reduce API objects to the records that the page displays. Their `summary` is added by `features/dashboard.py`.
 
+/** @import { Health } from "./health.js" */
 import { RESOURCES, amounts } from "./quantities.js";
 import { applyControls } from "./terminal.js";
 
+/** @typedef {ReturnType<typeof nodeRecord>} NodeRecord */
+/** @typedef {ReturnType<typeof podRecord>} PodRecord */
+/** @typedef {ReturnType<typeof eventRecord>} EventRecord */
+/** @typedef {Sim.Tone | "terminating" | "unknown"} PodTone */
+
 export const FAULT = "sim.kube32.io/fault";
 
+/** @param {Kube.Node} node */
 export function nodeRecord(node) {
   const { metadata, spec = {}, status = {}, summary } = node;
   const conditions = (status.conditions ?? []).map(({ type, status: value, reason = "", message = "" }) => ({
@@ -31,26 +38,35 @@ export function nodeRecord(node) {
     reported: amounts(summary.reported),
     reportsFree: summary.isBoard,
     constant: summary.constant,
+    simulated: summary.isSimulated,
+    firmware: summary.firmware,
+    // `State` derives the rest from the node's pods and its forecast.
+    forecast: /** @type {Sim.Forecast | undefined} */ (undefined),
+    scripted: false,
+    free: /** @type {number[] | null} */ (null),
+    health: /** @type {Health} */ ({ state: "good", text: "", failing: 0 }),
   };
 }
 
+/** @param {Kube.Strings} labels */
 export function formatLabels(labels = {}) {
   return Object.entries(labels).map(([key, value]) => `${key}=${value}`);
 }
 
+/** @param {Kube.Pod} pod */
 export function podRecord(pod) {
   const { metadata, spec = {}, status = {}, summary } = pod;
   const phase = status.phase ?? "Pending";
   const statuses = [...(status.containerStatuses ?? []), ...(status.initContainerStatuses ?? [])];
   const finished = phase === "Succeeded" || phase === "Failed";
   const scheduled = (status.conditions ?? []).find((entry) => entry.type === "PodScheduled");
-  const reported = { shown: summary.columns.Status || phase, tone: tone(pod, phase) };
+  const reported = { shown: summary.columns.Status || phase, tone: chooseTone(pod, phase) };
   const unscheduled = !spec.nodeName && !finished;
   const waits = statuses.some((entry) => entry.state?.waiting);
   const unsettled = summary.isUnsettled;
   const starting = !unscheduled && unsettled && reported.tone === "waiting";
   return {
-    kind: "Pod",
+    kind: /** @type {const} */ ("Pod"),
     key: `${metadata.namespace}/${metadata.name}`,
     name: metadata.name,
     namespace: metadata.namespace,
@@ -58,8 +74,7 @@ export function podRecord(pod) {
     created: metadata.creationTimestamp,
     node: spec.nodeName ?? "",
     labels: formatLabels(metadata.labels),
-    owner: workloadOf(metadata),
-    controller: metadata.ownerReferences?.find((reference) => reference.controller),
+    ownerReferences: metadata.ownerReferences,
     containers: [spec.containers, spec.initContainers, spec.ephemeralContainers].flatMap((list) => list ?? []).map(({ name }) => name),
     reported,
     ...reported, // until `applyNodeState` corrects them
@@ -78,25 +93,24 @@ export function podRecord(pod) {
   };
 }
 
-/** Update a pod record's `shown` and `tone`, and return it. Nothing updates the status of a pod on an unreachable node. */
+/**
+ * Update a pod record's `shown` and `tone`, and return it. Nothing updates the status of a pod on an unreachable node.
+ * @param {PodRecord} pod
+ * @param {NodeRecord | undefined} node
+ * @returns {PodRecord}
+ */
 export function applyNodeState(pod, node) {
   const { shown, tone } = pod.reported;
   const stale = node?.unreachable && !pod.finished && tone !== "terminating";
   return Object.assign(pod, stale ? { shown: `Last reported ${shown}`, tone: "unknown" } : pod.reported);
 }
 
-/** Return a reference to a pod's controller, or null. A Deployment stands in for its ReplicaSet. */
-function workloadOf({ namespace, labels = {}, ownerReferences = [] }) {
-  const owner = ownerReferences.find((reference) => reference.controller);
-  if (!owner) return null;
-  const suffix = `-${labels["pod-template-hash"]}`;
-  if (owner.kind === "ReplicaSet" && owner.name.endsWith(suffix)) {
-    return { kind: "Deployment", namespace, name: owner.name.slice(0, -suffix.length) };
-  }
-  return { kind: owner.kind, namespace, name: owner.name };
-}
-
-function tone({ metadata, status = {}, summary }, phase) {
+/**
+ * @param {Kube.Pod} pod
+ * @param {string} phase
+ * @returns {PodTone}
+ */
+function chooseTone({ metadata, status = {}, summary }, phase) {
   if (metadata.deletionTimestamp) return "terminating";
   if (phase === "Succeeded") return "done";
   if (phase === "Failed" || summary.isFailing) return "bad";
@@ -106,6 +120,11 @@ function tone({ metadata, status = {}, summary }, phase) {
   return phase === "Running" && ready === total && !unready ? "good" : "waiting";
 }
 
+/**
+ * @param {Kube.PodSpec} spec
+ * @param {Kube.Condition | undefined} scheduled
+ * @param {Kube.PodStatus} status
+ */
 function waitingText(spec, scheduled, status) {
   if (spec.schedulingGates?.length && scheduled?.reason !== "Unschedulable") {
     return `Blocked by scheduling gates: ${spec.schedulingGates.map((gate) => gate.name).join(", ")}`;
@@ -116,8 +135,9 @@ function waitingText(spec, scheduled, status) {
   return scheduler === "default-scheduler" ? "Waiting to be scheduled" : `Waiting for scheduler ${scheduler}`;
 }
 
+/** @param {Kube.Event} event */
 export function eventRecord(event) {
-  const { kind = "", namespace = "", name = "" } = event.involvedObject ?? {};
+  const { apiVersion, kind = "", namespace = "", name = "" } = event.involvedObject ?? {};
   const warning = event.type === "Warning";
   const count = event.series?.count ?? event.count ?? 1;
   const last = event.series?.lastObservedTime ?? event.lastTimestamp;
@@ -126,13 +146,17 @@ export function eventRecord(event) {
     time: last ?? event.eventTime ?? event.firstTimestamp ?? event.metadata.creationTimestamp,
     warning,
     title: (warning ? "Warning: " : "") + (event.reason ?? ""),
-    about: { kind, namespace, name },
+    about: { apiVersion, kind, namespace, name },
     message: applyControls(event.message ?? "") + (count > 1 ? ` (${count} times)` : ""),
     revision: Number(event.metadata.resourceVersion),
   };
 }
 
-/** Return what a node reports as free, minus the pods that hold resources, or are about to, and are not in that report. */
+/**
+ * Return what a node reports as free, minus the pods that hold resources, or are about to, and are not in that report.
+ * @param {NodeRecord} node
+ * @param {PodRecord[]} pods
+ */
 export function freeResources(node, pods) {
   let free = node.reported;
   for (const pod of pods) {
@@ -146,7 +170,11 @@ export function freeResources(node, pods) {
   return free;
 }
 
-/** Return a pod's requests, with 0 for each resource whose amount its board has already subtracted. */
+/**
+ * Return a pod's requests, with 0 for each resource whose amount its board has already subtracted.
+ * @param {NodeRecord} node
+ * @param {PodRecord} pod
+ */
 function unreportedRequest(node, pod) {
   const isReported = !pod.unsettled && pod.revision <= node.revision;
   return pod.boardRequest.map((amount, index) => (isReported && !node.constant.includes(RESOURCES[index].name) ? 0 : amount));

@@ -1,10 +1,15 @@
 // Panels for pending pods, events and totals.
 
-import { formatAge } from "./quantities.js";
-import { $, h, setText, set, sync } from "./dom.js";
+/** @import { Clock } from "./clock.js" */
+/** @import { Resource } from "./kinds.js" */
+/** @import { EventRecord, NodeRecord, PodRecord } from "./objects.js" */
+/** @import { State } from "./state.js" */
+import { $, h, indexBy, setText, set, sync } from "./dom.js";
 import { pluralize } from "./health.js";
-import { KINDS } from "./kinds.js";
-import { drawHref, objectLink } from "./location.js";
+import { EVENTS, KINDS } from "./kinds.js";
+import { drawHref, objectLink, referenceLink } from "./location.js";
+import { describeDenial } from "./permissions.js";
+import { formatAge } from "./quantities.js";
 import { RovingFocus } from "./roving.js";
 
 const MAX_SHOWN = 50;
@@ -12,21 +17,27 @@ const MAX_NODE_TYPES = 4;
 const ANNOUNCE_INTERVAL_MS = 3000; // avoids flooding screen readers
 
 export class Panels {
+  /**
+   * @param {State} state
+   * @param {Clock} clock
+   */
   constructor(state, clock) {
     this.state = state;
     this.clock = clock;
     this.announced = "";
+    this.next = "";
     this.announceTimer = 0;
     this.pendingFocus = new RovingFocus($("waiting"));
     this.eventFocus = new RovingFocus($("events"));
   }
 
   drawPending() {
-    const pods = [...this.state.waiting.values()].sort((a, b) => a.created.localeCompare(b.created));
-    const shown = pods.slice(0, MAX_SHOWN);
-    sync($("waiting"), shown.map((pod) => pod.key), (key) => createPendingItem(this.state.waiting.get(key)), (item, key) => {
-      setText(item.lastElementChild, this.state.waiting.get(key).message);
+    const pods = [...this.state.waiting.values()].toSorted((a, b) => a.created.localeCompare(b.created));
+    sync($("waiting"), indexBy(pods.slice(0, MAX_SHOWN), (pod) => pod.key), createPendingItem, (item, pod) => {
+      const [, message] = item.children;
+      setText(message, pod.message);
     });
+    this.drawDenial($("waiting-note"), KINDS.Pod);
     this.pendingFocus.refresh();
     const synced = this.state.synced.has("pods");
     setText($("waiting-count"), synced ? String(pods.length) : "");
@@ -36,25 +47,35 @@ export class Panels {
   }
 
   drawEvents() {
-    const events = [...this.state.events.values()].slice(-MAX_SHOWN).reverse();
-    sync($("events"), events.map((event) => event.uid), (uid) => createEventItem(this.state.events.get(uid)), (item, uid) => {
-      const event = this.state.events.get(uid);
+    const events = [...this.state.events.values()].slice(-MAX_SHOWN).toReversed();
+    sync($("events"), indexBy(events, (event) => event.uid), createEventItem, (item, event) => {
       const [head, message] = item.children;
       const [reason, , age] = head.children;
       set(item, "data-warning", String(event.warning));
       setText(reason, event.title);
       setText(message, event.message);
-      set(age, "datetime", event.time ?? "");
+      set(age, "datetime", event.time);
       setText(age, this.age(event.time));
     });
     this.eventFocus.refresh();
     $("no-events").hidden = events.length > 0 || !this.state.synced.has("events");
+    this.drawDenial($("events-note"), EVENTS);
+  }
+
+  /**
+   * @param {Element} note
+   * @param {Resource} resource
+   */
+  drawDenial(note, resource) {
+    const { denied, namespace } = this.state;
+    setText(note, denied.has(resource.plural) ? describeDenial([resource], namespace) : "");
   }
 
   drawAges() {
     for (const age of $("events").querySelectorAll("time")) setText(age, this.age(age.dateTime));
   }
 
+  /** @param {string} time */
   age(time) {
     const now = this.clock.now();
     return time && now ? formatAge((now - Date.parse(time)) / 1000) : "";
@@ -77,7 +98,10 @@ export class Panels {
     this.announce(`${boards} nodes ready, ${readyPods} of ${pods.length} pods ready, ${this.state.waiting.size} pending`);
   }
 
-  /** Announce the latest summary to screen readers, at most once per interval. */
+  /**
+   * Announce the latest summary to screen readers, at most once per interval.
+   * @param {string} text
+   */
   announce(text) {
     this.next = text;
     if (this.announceTimer || text === this.announced) return;
@@ -89,10 +113,17 @@ export class Panels {
   }
 }
 
-/** Draw a total as a link that chooses `only` in the menu of what to show. If that is chosen, the link clears it. */
+/**
+ * Draw a total as a link that chooses `only` in the menu of what to show. If that is chosen, the link clears it.
+ * @param {string} name
+ * @param {boolean} synced
+ * @param {string} text
+ * @param {boolean} alarm
+ * @param {string} only
+ */
 function total(name, synced, text, alarm, only) {
   const element = $(`total-${name}`);
-  const link = element.parentElement;
+  const link = $(`total-${name}-link`);
   const active = only !== "all" && $("only").value === only;
   const target = active ? "all" : only;
   setText(element, synced ? text : "–");
@@ -100,33 +131,41 @@ function total(name, synced, text, alarm, only) {
   set(link, "aria-current", String(active));
   set(link, "data-only", target);
   drawHref(link);
-  set(link, "title", `Show ${$("only").querySelector(`[value="${target}"]`).text.toLowerCase()}`);
+  set(link, "title", `Show ${$("only").querySelector(`[value="${target}"]`)?.textContent.toLowerCase()}`);
 }
 
-/** Describe the nodes as in "3 ESP32 boards (2 cardputer, 1 generic)". */
+/**
+ * Describe the nodes as in "3 ESP32 boards (2 cardputer, 1 generic)".
+ * @param {NodeRecord[]} nodes
+ */
 function describeNodeTypes(nodes) {
-  const describe = (group, noun) => {
-    const types = [...Map.groupBy(group, (node) => node.board || "of unknown type")].sort(([, a], [, b]) => b.length - a.length);
-    if (types.length === 1) return `${pluralize(group.length, noun)} (${types[0][0]})`;
-    const listed = types.slice(0, MAX_NODE_TYPES).map(([type, members]) => `${members.length} ${type}`);
-    if (types.length > MAX_NODE_TYPES) listed.push(pluralize(types.length - MAX_NODE_TYPES, "more type"));
-    return `${pluralize(group.length, noun)} (${listed.join(", ")})`;
-  };
   const groups = Map.groupBy(nodes, (node) => {
     if (node.reportsFree) return "ESP32 board";
     return node.linux ? "Linux node" : "other node";
   });
-  return [...groups].map(([noun, group]) => describe(group, noun)).join(", ");
+  return [...groups].map(([noun, group]) => describeGroup(group, noun)).join(", ");
 }
 
+/**
+ * @param {NodeRecord[]} group
+ * @param {string} noun
+ */
+function describeGroup(group, noun) {
+  const types = [...Map.groupBy(group, (node) => node.board || "of unknown type")].toSorted(([, a], [, b]) => b.length - a.length);
+  if (types.length === 1) return `${pluralize(group.length, noun)} (${types[0][0]})`;
+  const listed = types.slice(0, MAX_NODE_TYPES).map(([type, members]) => `${members.length} ${type}`);
+  if (types.length > MAX_NODE_TYPES) listed.push(pluralize(types.length - MAX_NODE_TYPES, "more type"));
+  return `${pluralize(group.length, noun)} (${listed.join(", ")})`;
+}
+
+/** @param {PodRecord} pod */
 function createPendingItem(pod) {
   return h("li", {}, h("strong", {}, objectLink(pod, { tabindex: "-1", "data-tab": "why" }, pod.key)), h("p"));
 }
 
+/** @param {EventRecord} event */
 function createEventItem({ about }) {
   const text = `${about.kind.toLowerCase()}/${about.name}${about.namespace && ` in ${about.namespace}`}`;
-  const subject = KINDS.has(about.kind)
-    ? objectLink(about, { class: "about", title: text, tabindex: "-1", "data-tab": "events" }, text)
-    : h("span", { class: "about" }, text);
+  const subject = referenceLink(about, { class: "about", title: text, tabindex: "-1", "data-tab": "events" }, text);
   return h("li", {}, h("div", { class: "line" }, h("strong"), subject, h("time")), h("p"));
 }

@@ -1,38 +1,54 @@
 // A panel that polls for some kinds of object, and shows each with a count, a bar and a message, problems first.
 
+/** @import { Api } from "./api.js" */
+/** @import { Kind, Ref } from "./kinds.js" */
+/** @import { Tab } from "./permissions.js" */
 import { isDenied } from "./api.js";
-import { $, h, setText, set, sync } from "./dom.js";
-import { compareNames, displayName, formatRef } from "./kinds.js";
+import { $, h, indexBy, setText, set, sync } from "./dom.js";
+import { KINDS, compareNames, displayName, formatRef } from "./kinds.js";
 import { objectLink, setLinkTab } from "./location.js";
+import { describeDenial } from "./permissions.js";
 import { Places } from "./places.js";
 import { Poller } from "./poller.js";
 import { RovingFocus } from "./roving.js";
 import { createMeter, drawMeter } from "./widgets.js";
 
-const TONE_ORDER = ["bad", "waiting", "good", "done"];
-const POLL_INTERVAL_MS = 60_000; // The watches and the Clock report changes, which trigger an earlier poll.
-const MAX_LOADED = 500; // per resource
-const MAX_SHOWN = 6;
-const UNKNOWN = { items: [], complete: false };
-
 /**
- * `resources` are the entries of KINDS to list. `buildRows` receives {items, complete} for each of them, and returns rows of
- * the form {ref, tone, done, total, amount, text, tab}. The bar shows `done` of `total`, and the link opens `tab`.
- *
- * A list without an `emptyText` is hidden while it has no rows. One with a `group` is loaded only if the server has
- * that API group.
+ * What a row says. The bar shows `done` of `total`, and the link opens `tab`.
+ * @typedef {{tone: Sim.Tone, amount: string, text: string, done?: number, total?: number, tab?: Tab}} Summary
  */
+/** @typedef {Summary & {ref: Ref}} Row */
+
+const TONE_ORDER = ["bad", "waiting", "good", "done"];
+const POLL_INTERVAL_MS = 120_000; // The watches and the Clock report changes, which trigger an earlier poll.
+const MAX_LOADED = 500; // per kind
+const MAX_SHOWN = 6;
+
+/** @template {Kube.Item} Item */
 export class PolledList {
-  constructor(api, { id, group, resources, buildRows, emptyText }) {
-    Object.assign(this, { api, id, group, resources, buildRows, emptyText });
-    this.section = $(id).closest("section");
-    this.lists = new Map(); // plural -> {items, complete, denied}
+  /**
+   * @param {Api} api
+   * @param {object} options
+   * @param {string} options.id
+   * @param {Kind[]} options.kinds
+   * @param {(item: Item, kind: Kind) => Summary | null} options.summarize Returns null to leave an object out.
+   * @param {string} [options.group] The list is loaded only if the server has this API group.
+   * @param {string} [options.emptyText] A list without it is hidden while it has no rows.
+   */
+  constructor(api, options) {
+    const { id, kinds } = options;
+    this.api = api;
+    this.options = options;
+    this.section = $(`${id}-panel`);
+    /** @type {Map<Kind, {items: Item[], outcome: "complete" | "truncated" | "denied" | "unserved"}>} */
+    this.lists = new Map();
+    /** @type {Row[]} */
     this.rows = [];
     this.expanded = false;
     this.places = new Places($(id), () => this.draw());
     this.focus = new RovingFocus($(id));
-    // Each resource has its own poller, so that one that fails does not hold up the others.
-    this.pollers = resources.map((resource) => new Poller(resource.plural, (signal) => this.load(resource, signal), POLL_INTERVAL_MS));
+    // Each kind has its own poller, so that one that fails does not hold up the others.
+    this.pollers = kinds.map((kind) => new Poller(KINDS[kind].plural, (signal) => this.load(kind, signal), POLL_INTERVAL_MS));
     $(`more-${id}`).addEventListener("click", () => {
       this.expanded = !this.expanded;
       this.places.release();
@@ -41,63 +57,94 @@ export class PolledList {
   }
 
   get denied() {
-    return [...this.lists.values()].some((list) => list.denied);
+    return this.listResources("denied").length > 0;
   }
 
-  async load(resource, signal) {
-    let list;
+  get isReadable() {
+    return this.listResources("complete", "truncated").length > 0;
+  }
+
+  /** @param {string[]} outcomes */
+  listResources(...outcomes) {
+    return this.options.kinds.filter((kind) => outcomes.includes(this.lists.get(kind)?.outcome ?? "")).map((kind) => KINDS[kind]);
+  }
+
+  /**
+   * @param {Kind} kind
+   * @param {AbortSignal} signal
+   */
+  async load(kind, signal) {
+    const { api, options: { group } } = this;
     try {
-      const served = !this.group || (await this.api.servesGroup(this.group, signal));
-      const options = { query: { limit: MAX_LOADED, simSummary: true, ...resource.query }, signal };
-      const { items = [], metadata = {} } = (served && (await this.api.find(this.api.collectionPath(resource), options))) || {};
-      list = { items, complete: !metadata.continue };
+      const served = !group || (await api.servesGroup(group, signal));
+      // The server sends the ReplicaSets of Deployments without content, and they must not use up the limit.
+      const query = { limit: kind === "ReplicaSet" ? 0 : MAX_LOADED, simSummary: true };
+      /** @type {Kube.List<Item & {isOmitted?: boolean}> | null} */
+      const list = served ? await api.find(api.collectionPath(KINDS[kind]), { query, signal }) : null;
+      const items = list?.items.filter((item) => !item.isOmitted) ?? [];
+      const outcome = list?.metadata?.continue ? "truncated" : "complete";
+      this.lists.set(kind, { items, outcome: list ? outcome : "unserved" });
     } catch (error) {
       if (!isDenied(error)) throw error;
-      list = { ...UNKNOWN, denied: true };
+      this.lists.set(kind, { items: [], outcome: "denied" });
     }
-    this.lists.set(resource.plural, list);
     this.update();
   }
 
   update() {
-    const plurals = this.resources.map(({ plural }) => plural);
-    const lists = plurals.map((plural) => this.lists.get(plural) ?? UNKNOWN);
-    const truncated = plurals.filter((_, index) => lists[index].items.length && !lists[index].complete);
-    const notes = truncated.map((plural) => `Only the first ${MAX_LOADED} ${plural} are listed.`);
-    if (this.denied) notes.push(`Access denied: ${plurals.filter((_, index) => lists[index].denied).join(", ")}.`);
-    const isKnown = !lists.includes(UNKNOWN) && !this.denied;
-    const rank = (row) => TONE_ORDER.indexOf(row.tone);
-    this.rows = this.buildRows(lists).sort((a, b) => rank(a) - rank(b) || compareNames(formatRef(a.ref), formatRef(b.ref)));
-    if (isKnown && !this.rows.length && this.emptyText) notes.push(this.emptyText);
-    setText($(`${this.id}-count`), isKnown ? String(this.rows.length) : "");
-    setText($(`${this.id}-note`), notes.join(" "));
-    this.section.hidden = !this.rows.length && !this.emptyText;
+    const { id, kinds, summarize, emptyText } = this.options;
+    const rows = [...this.lists].flatMap(([kind, { items }]) => items.flatMap((item) => {
+      const summary = summarize(item, kind);
+      return summary ? { ...summary, ref: { kind, namespace: item.metadata.namespace, name: item.metadata.name } } : [];
+    }));
+    this.rows = rows.toSorted(compareRows);
+    const notes = this.listResources("truncated").map(({ plural }) => `Only the first ${MAX_LOADED} ${plural} are listed.`);
+    if (this.denied) notes.push(describeDenial(this.listResources("denied"), this.api.namespace));
+    const isKnown = this.lists.size === kinds.length && !this.denied;
+    if (isKnown && !rows.length && emptyText) notes.push(emptyText);
+    setText($(`${id}-count`), isKnown ? String(rows.length) : "");
+    setText($(`${id}-note`), notes.join(" "));
+    this.section.hidden = !rows.length && !emptyText;
     this.draw();
   }
 
   draw() {
-    const byKey = new Map(this.rows.map((row) => [formatRef(row.ref), row]));
-    const shown = this.places.arrange([...byKey.keys()].slice(0, this.expanded ? Infinity : MAX_SHOWN), (key) => byKey.has(key));
-    sync($(this.id), shown, (key) => createItem(byKey.get(key)), (item, key) => drawItem(item, byKey.get(key)));
+    const { id } = this.options;
+    const all = indexBy(this.rows, (row) => formatRef(row.ref));
+    const shown = this.places.arrange(this.expanded ? all : new Map([...all].slice(0, MAX_SHOWN)), all);
+    sync($(id), shown, createItem, drawItem);
     this.focus.refresh();
-    const more = $(`more-${this.id}`);
-    more.hidden = this.rows.length <= (this.expanded ? MAX_SHOWN : shown.length);
-    setText(more, this.expanded ? "Show fewer" : `Show ${this.rows.length - shown.length} more`);
+    const more = $(`more-${id}`);
+    more.hidden = all.size <= (this.expanded ? MAX_SHOWN : shown.size);
+    setText(more, this.expanded ? "Show fewer" : `Show ${all.size - shown.size} more`);
   }
 }
 
+/**
+ * @param {Row} a
+ * @param {Row} b
+ */
+function compareRows(a, b) {
+  return TONE_ORDER.indexOf(a.tone) - TONE_ORDER.indexOf(b.tone) || compareNames(formatRef(a.ref), formatRef(b.ref));
+}
+
+/** @param {Row} row */
 function createItem({ ref }) {
   const name = displayName(ref);
   return h("li", { class: "summary" },
     objectLink(ref, { tabindex: "-1" }, name), h("span", { class: "amount" }), createMeter(`${ref.kind} ${name}`), h("p"));
 }
 
-function drawItem(item, row) {
-  const [link, amount, meter, message] = item.children;
-  set(item, "data-tone", row.tone);
-  setLinkTab(link, row.tab);
-  setText(amount, row.amount);
-  meter.hidden = !row.total;
-  drawMeter(meter, row.total ? Math.min(100, Math.round((100 * row.done) / row.total)) : 0, `${row.done} of ${row.total}`);
-  setText(message, row.text);
+/**
+ * @param {Element} item
+ * @param {Row} row
+ */
+function drawItem(item, { tone, tab, amount, text, done = 0, total = 0 }) {
+  const [link, count, meter, message] = item.children;
+  set(item, "data-tone", tone);
+  setLinkTab(link, tab);
+  setText(count, amount);
+  meter.toggleAttribute("hidden", !total);
+  drawMeter(meter, total ? Math.min(100, Math.round((100 * done) / total)) : 0, `${done} of ${total}`);
+  setText(message, text);
 }

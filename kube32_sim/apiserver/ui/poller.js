@@ -4,7 +4,7 @@ import { ApiError, isDenied } from "./api.js";
 
 const LATE_MS = 5000;
 const GIVE_UP_MS = 60_000;
-const RETRY_MS = { loading: 0, stale: 1500, denied: 5000 };
+const RETRY_MS = { loading: 0, live: null, stale: 1500, denied: 5000 };
 
 /**
  * Calls `load(signal)` repeatedly, one call at a time, and dispatches "change" when its `status` or `error` changes.
@@ -12,11 +12,21 @@ const RETRY_MS = { loading: 0, stale: 1500, denied: 5000 };
  * The status is "loading" until a load has ended, and then "live", "denied", or "stale" if the load failed or is late.
  */
 export class Poller extends EventTarget {
+  /**
+   * @param {string} name
+   * @param {(signal: AbortSignal) => Promise<void>} load
+   * @param {number} intervalMs
+   */
   constructor(name, load, intervalMs) {
     super();
-    Object.assign(this, { name, load, intervalMs });
+    this.name = name;
+    this.load = load;
+    this.intervalMs = intervalMs;
+    /** @type {"loading" | "live" | "denied" | "stale"} */
     this.status = "loading";
+    /** @type {Error | null} */
     this.error = null;
+    /** @type {AbortController | null} */
     this.controller = null;
     this.startedAt = 0;
     this.due = true;
@@ -34,7 +44,7 @@ export class Poller extends EventTarget {
     } catch (error) {
       if (signal.aborted) return;
       if (!(error instanceof ApiError)) reportError(error);
-      this.report(isDenied(error) ? "denied" : "stale", error);
+      this.report(isDenied(error) ? "denied" : "stale", error instanceof Error ? error : null);
     } finally {
       if (!signal.aborted) this.controller = null;
     }
@@ -69,9 +79,14 @@ export class Poller extends EventTarget {
     }
   }
 
+  /**
+   * @param {Poller["status"]} status
+   * @param {Error | null} error
+   */
   report(status, error = null) {
     if (status === this.status && error?.message === this.error?.message) return;
-    Object.assign(this, { status, error });
+    this.status = status;
+    this.error = error;
     this.dispatchEvent(new Event("change"));
   }
 }

@@ -1,19 +1,27 @@
 // The scheduling preview form and its results.
 
+/** @import { Api } from "./api.js" */
+import { explainError } from "./api.js";
 import { $, h, setText } from "./dom.js";
 import { pluralize } from "./health.js";
-import { displayName } from "./kinds.js";
+import { KINDS, displayName, simulatorResource } from "./kinds.js";
+import { may } from "./permissions.js";
 
-const PATH = "apis/sim.kube32.io/v1alpha1/schedulingpreviews";
+const PREVIEWS = simulatorResource("schedulingpreviews");
 const MAX_NODES = 50;
 const DRAFT_KEY = "kube32-sim-manifest";
 const MAX_DRAFT_LENGTH = 1_000_000; // Browsers limit the storage.
 const RESULTS = { Starts: "", DoesNotStart: ", but would not run", NotPlaced: ": unschedulable", NotCreated: ": would not be created" };
 
 export class Preview {
+  /** @param {Api} api */
   constructor(api) {
     this.api = api;
+    /** @type {AbortController | null} */
     this.controller = null;
+    /** @type {{text: string, profile: string} | null} What the result that is shown is about. */
+    this.asked = null;
+    $("preview-form").addEventListener("input", () => this.markIfOld());
     $("preview-form").addEventListener("submit", (event) => {
       event.preventDefault();
       this.submit();
@@ -23,7 +31,8 @@ export class Preview {
     });
     // The user's own text outlasts the reload for a new server or namespace.
     $("manifest").value = sessionStorage.getItem(DRAFT_KEY) ?? "";
-    $("manifest").addEventListener("input", ({ target: { value } }) => {
+    $("manifest").addEventListener("input", () => {
+      const { value } = $("manifest");
       sessionStorage.setItem(DRAFT_KEY, value.length <= MAX_DRAFT_LENGTH ? value : "");
       drawLineNumbers();
     });
@@ -31,19 +40,35 @@ export class Preview {
     drawLineNumbers();
   }
 
+  drawAccess() {
+    const isPermitted = may("create", PREVIEWS) && may("list", KINDS.Node) && may("list", KINDS.Pod);
+    $("preview-form").hidden = !isPermitted;
+    $("no-preview").hidden = isPermitted;
+  }
+
+  /** An old result stays, because the user may be working through its errors. */
+  markIfOld() {
+    const { asked } = this;
+    const isOld = asked !== null && (asked.text !== $("manifest").value || asked.profile !== $("profile").value);
+    $("preview-old").hidden = !isOld;
+  }
+
   async submit() {
     this.controller?.abort(); // Its answer must not replace this one's.
     const { signal } = (this.controller = new AbortController());
     const text = $("manifest").value;
+    const profile = $("profile").value;
+    this.asked = { text, profile };
     if (!text.trim()) {
-      this.showError("Paste a manifest first.");
+      this.showResult("Paste a manifest first.", "error");
       return;
     }
-    const spec = { profile: $("profile").value, namespace: this.api.namespace, text: text.toWellFormed() };
+    const spec = { profile, namespace: this.api.namespace, text: text.toWellFormed() };
     const body = JSON.stringify({ apiVersion: "sim.kube32.io/v1alpha1", kind: "SchedulingPreview", spec });
     this.showResult("Loading…");
     try {
-      const { status } = await this.api.request("POST", PATH, { body, signal });
+      /** @type {{status: Sim.Preview}} */
+      const { status } = await this.api.request("POST", this.api.collectionPath(PREVIEWS), { body, signal });
       const { placements = [], problems = [], workloads = [], warnings = [] } = status;
       this.showResult(describeAnswer(problems, placements, workloads), problems.length ? "error" : "good", [
         ...warnings.filter((warning) => !problems.includes(warning)).map((warning) => h("p", { class: "hint" }, warning)),
@@ -51,18 +76,20 @@ export class Preview {
         ...placements.map(placement),
       ]);
     } catch (error) {
-      if (!signal.aborted) this.showError(error.explain());
+      if (!signal.aborted) this.showResult(explainError(error), "error");
     }
   }
 
+  /**
+   * @param {string} text
+   * @param {"hint" | "good" | "error"} tone
+   * @param {Node[]} children
+   */
   showResult(text, tone = "hint", children = []) {
     setText($("preview-status"), text);
     $("preview-status").className = tone;
     $("placements").replaceChildren(...children);
-  }
-
-  showError(text) {
-    this.showResult(text, "error");
+    this.markIfOld();
     $("preview-status").scrollIntoView({ block: "nearest" });
   }
 }
@@ -73,13 +100,19 @@ function drawLineNumbers() {
   $("line-numbers").style.translate = `0 ${-scrollTop}px`;
 }
 
-/** The server's `problems` alone decide between yes and no, as they do for the `preview` command. */
+/**
+ * The server's `problems` alone decide between yes and no, as they do for the `preview` command.
+ * @param {string[]} problems
+ * @param {Sim.Placement[]} placements
+ * @param {Sim.WorkloadOutcome[]} workloads
+ */
 function describeAnswer(problems, placements, workloads) {
   if (problems.length) return `No: ${problems.join(";\n")}.`;
   if (placements.length) return `Yes: ${pluralize(placements.length, "pod")} would be placed and start. Nothing was created.`;
   return workloads.some(({ deleted }) => deleted.length) ? "Yes: pods would only be deleted." : "Yes: no pod would change.";
 }
 
+/** @param {Sim.Placement} placement */
 function placement({ pod, namespace, owner, node, result, score, message, note, victims, tieBreak, nodes, nodesOmitted }) {
   nodes ??= [];
   const title = `${displayName({ namespace, name: pod })}${node ? ` → ${node}` : ""}${RESULTS[result]}`;
@@ -89,7 +122,8 @@ function placement({ pod, namespace, owner, node, result, score, message, note, 
   const plugins = Object.keys(nodes.find((entry) => entry.plugins)?.plugins ?? {});
   const about = [owner, Number.isInteger(score) && `score ${score}`, evicts, message, note].filter(Boolean).join(", ");
   const body = h("tbody", {});
-  const ordered = [...nodes].sort((a, b) => Number(b.feasible) - Number(a.feasible));
+  const ordered = nodes.toSorted((a, b) => Number(b.feasible ?? false) - Number(a.feasible ?? false));
+  /** @param {Sim.NodeResult[]} results */
   const show = (results) => body.append(...results.map((entry) => nodeRow(entry, plugins, tied)));
   show(ordered.slice(0, MAX_NODES));
   const table = h("table", {}, h("caption", { class: "hidden" }, `Per-node results for ${pod}`),
@@ -107,6 +141,11 @@ function placement({ pod, namespace, owner, node, result, score, message, note, 
   return details;
 }
 
+/**
+ * @param {Sim.NodeResult} result
+ * @param {string[]} columns
+ * @param {Set<string>} tied
+ */
 function nodeRow({ name, feasible, reason, score, detail, plugins }, columns, tied) {
   const text = feasible ? detail || (tied.has(name) ? "fits, tied for the best score" : "fits") : [reason, detail].filter(Boolean).join(": ");
   return h("tr", { "data-feasible": String(Boolean(feasible)) },

@@ -1,16 +1,19 @@
 // Keyboard navigation with a roving tabindex: in a list or grid, only the active item has tab stops.
 
-import { set } from "./dom.js";
+import { findTarget, set } from "./dom.js";
 
 /** Moves the focus between the children of `list`. Create their focusable elements with tabindex="-1". */
 export class RovingFocus {
+  /** @param {HTMLElement} list */
   constructor(list) {
     this.list = list;
-    this.chosen = null; // the item that last had the focus
+    /** @type {HTMLElement | null} The item that last had the focus. */
+    this.chosen = null;
+    /** @type {HTMLElement | null} */
     this.active = null;
     list.addEventListener("keydown", (event) => this.onKeyDown(event));
     list.addEventListener("focusin", (event) => {
-      this.chosen = this.itemOf(event.target);
+      this.chosen = this.itemOf(findTarget(event, "[tabindex]"));
       this.refresh();
     });
   }
@@ -23,19 +26,23 @@ export class RovingFocus {
     setTabIndex(item, "0");
   }
 
+  /** @param {HTMLElement | null} element */
   itemOf(element) {
     while (element && element.parentElement !== this.list) element = element.parentElement;
     return element;
   }
 
+  /** @param {KeyboardEvent} event */
   onKeyDown(event) {
     if (event.ctrlKey || event.altKey || event.metaKey) return;
-    const items = [...this.list.children].filter((item) => focusable(item).length);
-    const current = this.itemOf(event.target);
+    const current = this.itemOf(findTarget(event, "[tabindex]"));
+    if (!current) return;
+    const items = [...this.list.children].filter((item) => item instanceof HTMLElement).filter((item) => focusable(item).length);
     const index = items.indexOf(current);
     // An item can span two rows, so the number of columns does not tell which one is below it.
+    /** @param {HTMLElement} item */
     const inColumn = (item) => item.offsetLeft === current.offsetLeft;
-    const findTarget = {
+    const findNext = {
       ArrowRight: () => items[index + 1],
       ArrowLeft: () => items[index - 1],
       ArrowDown: () => items.slice(index + 1).find(inColumn),
@@ -43,16 +50,22 @@ export class RovingFocus {
       Home: () => items[0],
       End: () => items.at(-1),
     }[event.key];
-    if (!findTarget) return;
+    if (!findNext) return;
     event.preventDefault();
-    focusable(findTarget() ?? current)[0].focus();
+    focusable(findNext() ?? current)[0].focus();
   }
 }
 
+/** @param {HTMLElement} item */
 function focusable(item) {
-  return [...(item.hasAttribute("tabindex") ? [item] : []), ...item.querySelectorAll("[tabindex]")];
+  const inside = [...item.querySelectorAll("[tabindex]")].filter((element) => element instanceof HTMLElement);
+  return item.hasAttribute("tabindex") ? [item, ...inside] : inside;
 }
 
+/**
+ * @param {HTMLElement | null} item
+ * @param {"0" | "-1"} index
+ */
 function setTabIndex(item, index) {
   if (!item) return;
   for (const element of focusable(item)) set(element, "tabindex", index);

@@ -1,50 +1,84 @@
 // Cache of nodes, pods and events, with change notification.
 
+/** @import { EventRecord, NodeRecord, PodRecord } from "./objects.js" */
 import { nodeHealth } from "./health.js";
 import { applyNodeState, freeResources, nodeRecord, podRecord, eventRecord } from "./objects.js";
 
+/** @typedef {"node" | "forecast" | "waiting" | "events" | "all"} Change */
+
 const MAX_EVENTS = 200;
+/** @type {Map<string, PodRecord>} */
 const NO_PODS = new Map();
 
-/** Calls onChange(kind, name) for each visible change. The kind is "node", "forecast", "waiting", "events" or "all". */
 export class State {
-  constructor(onChange) {
+  /**
+   * @param {(kind: Change, name?: string) => void} onChange Called for each visible change.
+   * @param {string} namespace The one to which the pods and Events are limited.
+   */
+  constructor(onChange, namespace = "") {
     this.onChange = onChange;
+    this.namespace = namespace;
+    /** @type {Map<string, NodeRecord>} */
     this.nodes = new Map();
+    /** @type {Map<string, PodRecord>} */
     this.pods = new Map();
+    /** @type {Map<string, EventRecord>} */
     this.events = new Map();
-    this.forecasts = new Map(); // node name -> the status of its NodeForecast
-    this.onNode = new Map(); // node name -> pod key -> pod
+    /** @type {Map<string, Sim.Forecast>} By node name. */
+    this.forecasts = new Map();
+    /** @type {Map<string, Map<string, PodRecord>>} By node name, and then by pod key. */
+    this.onNode = new Map();
+    /** @type {Map<string, PodRecord>} */
     this.waiting = new Map();
-    this.synced = new Set(); // resources that have been listed
-    this.denied = new Set(); // resources that the user may not list
-    this.namespace = ""; // to which the pods are limited
+    /** @type {Set<string>} The resources that have been listed. */
+    this.synced = new Set();
+    /** @type {Set<string>} The resources that the user may not list. */
+    this.denied = new Set();
   }
 
-  /** Record the outcome of a list, whose `items` are null if the user may not list them. Return the items to keep. */
+  /**
+   * Record the outcome of a list, whose `items` are null if the user may not list them. Return the items to keep.
+   * @template Item
+   * @param {string} plural
+   * @param {Item[] | null} items
+   */
   noteList(plural, items) {
     (items ? this.synced : this.denied).add(plural);
     (items ? this.denied : this.synced).delete(plural);
     return items ?? [];
   }
 
-  /** Return whether the cache has all pods of a namespace, or of the cluster if `namespace` is empty. */
+  /**
+   * Return whether the cache has all pods of a namespace, or of the cluster if `namespace` is empty.
+   * @param {string} namespace
+   */
   hasPodsOf(namespace) {
     return this.synced.has("pods") && [namespace, ""].includes(this.namespace);
   }
 
+  /** @param {string} name */
   podsOnNode(name) {
     return this.onNode.get(name) ?? NO_PODS;
   }
 
+  /** @param {string} name */
+  countActivePods(name) {
+    return [...this.podsOnNode(name).values()].filter((pod) => !pod.finished).length;
+  }
+
   // Nodes
 
+  /** @param {Kube.Node[] | null} items */
   listNodes(items) {
     this.nodes = new Map(this.noteList("nodes", items).map((item) => [item.metadata.name, nodeRecord(item)]));
     for (const node of this.nodes.values()) this.updateDerived(node);
     this.onChange("all");
   }
 
+  /**
+   * @param {string} type
+   * @param {Kube.Node} object
+   */
   nodeEvent(type, object) {
     const name = object.metadata.name;
     const old = this.nodes.get(name);
@@ -60,17 +94,22 @@ export class State {
     else if (!equalIgnoringRevision(old, node)) this.onChange("node", name);
   }
 
+  /** @param {Sim.NodeForecast[]} items */
   listForecasts(items) {
     const before = this.forecasts;
     this.forecasts = new Map(items.map((item) => [item.metadata.name, item.status]));
     for (const name of new Set([...before.keys(), ...this.forecasts.keys()])) {
-      if (!this.nodes.has(name) || JSON.stringify(before.get(name)) === JSON.stringify(this.forecasts.get(name))) continue;
-      this.updateDerived(this.nodes.get(name));
+      const node = this.nodes.get(name);
+      if (!node || JSON.stringify(before.get(name)) === JSON.stringify(this.forecasts.get(name))) continue;
+      this.updateDerived(node);
       this.onChange("forecast", name);
     }
   }
 
-  /** Update the fields of a node that depend on its pods or its forecast, and those of its pods that depend on it. */
+  /**
+   * Update the fields of a node that depend on its pods or its forecast, and those of its pods that depend on it.
+   * @param {NodeRecord} node
+   */
   updateDerived(node) {
     const pods = [...this.podsOnNode(node.name).values()].map((pod) => applyNodeState(pod, node));
     node.forecast = this.forecasts.get(node.name);
@@ -82,8 +121,8 @@ export class State {
 
   // Pods
 
-  listPods(items, namespace = "") {
-    this.namespace = namespace;
+  /** @param {Kube.Pod[] | null} items */
+  listPods(items) {
     this.pods = new Map();
     this.onNode = new Map();
     this.waiting = new Map();
@@ -92,6 +131,10 @@ export class State {
     this.onChange("all");
   }
 
+  /**
+   * @param {string} type
+   * @param {Kube.Pod} object
+   */
   podEvent(type, object) {
     const pod = podRecord(object);
     const old = this.pods.get(pod.key);
@@ -108,14 +151,16 @@ export class State {
     if (old?.pending || pod.pending || !this.nodes.has(pod.node)) this.onChange("waiting");
   }
 
+  /** @param {PodRecord} pod */
   add(pod) {
     this.pods.set(pod.key, pod);
     if (pod.pending) this.waiting.set(pod.key, pod);
     if (!pod.node) return;
     if (!this.onNode.has(pod.node)) this.onNode.set(pod.node, new Map());
-    this.onNode.get(pod.node).set(pod.key, pod);
+    this.onNode.get(pod.node)?.set(pod.key, pod);
   }
 
+  /** @param {PodRecord} pod */
   remove(pod) {
     this.pods.delete(pod.key);
     this.waiting.delete(pod.key);
@@ -124,23 +169,33 @@ export class State {
 
   // Events: only the newest are retained, in order of arrival.
 
+  /** @param {Kube.Event[] | null} items */
   listEvents(items) {
-    const records = this.noteList("events", items).map(eventRecord).sort((a, b) => a.revision - b.revision);
+    const records = this.noteList("events", items).map(eventRecord).toSorted((a, b) => a.revision - b.revision);
     this.events = new Map(records.slice(-MAX_EVENTS).map((record) => [record.uid, record]));
     this.onChange("events");
   }
 
+  /**
+   * @param {string} type
+   * @param {Kube.Event} object
+   */
   eventEvent(type, object) {
     const record = eventRecord(object);
     if (type === "DELETED" && !this.events.has(record.uid)) return;
     this.events.delete(record.uid);
     if (type !== "DELETED") this.events.set(record.uid, record);
-    if (this.events.size > MAX_EVENTS) this.events.delete(this.events.keys().next().value);
+    const [oldest] = this.events.keys();
+    if (this.events.size > MAX_EVENTS) this.events.delete(oldest);
     this.onChange("events");
   }
 }
 
-/** Compare node records without their revisions, so that heartbeats cause no redraw. */
+/**
+ * Compare node records without their revisions, so that heartbeats cause no redraw.
+ * @param {NodeRecord} a
+ * @param {NodeRecord} b
+ */
 function equalIgnoringRevision(a, b) {
   return JSON.stringify({ ...a, revision: 0 }) === JSON.stringify({ ...b, revision: 0 });
 }

@@ -1,5 +1,7 @@
-// The Events, Logs and YAML tabs of the detail view. See `Details` for the fields of each function's argument.
+// The Events, Logs and YAML tabs of the detail view.
 
+/** @import { TabContext } from "./details.js" */
+/** @import { PodRecord } from "./objects.js" */
 import { $, h, sync } from "./dom.js";
 import { EVENTS, objectPath } from "./kinds.js";
 import { eventRecord } from "./objects.js";
@@ -11,17 +13,20 @@ const MAX_LOG_LINES = 1000;
 const MAX_LOG_PODS = 200;
 const MANAGED_FIELDS = /^ {2}managedFields:\n(?: {2}[- ] .*\n)*/m;
 
+/** @param {string} text */
 export function emptyNote(text) {
   return h("p", { class: "empty" }, text);
 }
 
+/** @param {TabContext} context */
 export async function renderEvents({ api, ref, object, signal }) {
-  const path = api.collectionPath(EVENTS, ref.namespace);
+  const path = api.collectionPath(EVENTS, ref.namespace ?? "");
   const fieldSelector = `involvedObject.kind=${ref.kind},involvedObject.name=${ref.name.replace(/[\\,=]/g, "\\$&")}`;
+  /** @type {Kube.List<Kube.Event>} */
   const { items } = await api.request("GET", path, { query: { fieldSelector }, signal });
   // Omit the Events of an earlier object with the same name. Kubelets put a node's name in place of its UID.
   const uids = [undefined, "", ref.name, object?.metadata.uid];
-  const events = items.filter((event) => !object || uids.includes(event.involvedObject.uid)).map(eventRecord);
+  const events = items.filter((event) => !object || uids.includes(event.involvedObject?.uid)).map(eventRecord);
   if (!events.length) return [emptyNote("No events.")];
   events.sort((a, b) => b.revision - a.revision);
   const rows = events.slice(0, MAX_EVENTS).map((event) => h("li", { "data-warning": String(event.warning) },
@@ -34,21 +39,24 @@ export async function renderEvents({ api, ref, object, signal }) {
 /**
  * Show the log of the container that is chosen in the menu, at first the one that the pod's summary names.
  * A node or workload offers the containers of its pods.
+ * @param {TabContext} context
  */
 export async function renderLogs({ api, ref, pods, signal }) {
+  /** @type {Map<string, {pod: PodRecord, container: string}>} */
   const sources = new Map();
   for (const pod of pods?.slice(0, MAX_LOG_PODS) ?? []) {
     for (const container of pod.containers) sources.set(`${pod.key}/${container}`, { pod, container });
   }
   const menu = $("log-source");
   const chosen = menu.value;
-  sync(menu, [...sources.keys()], (key) => h("option", { value: key }, ref.kind === "Pod" ? sources.get(key).container : key));
-  if (sources.size) menu.value = sources.has(chosen) ? chosen : `${pods[0].key}/${pods[0].logContainer}`;
+  sync(menu, sources, ({ container }, key) => h("option", { value: key }, ref.kind === "Pod" ? container : key));
+  if (pods?.length) menu.value = sources.has(chosen) ? chosen : `${pods[0].key}/${pods[0].logContainer}`;
   if (menu.selectedIndex === -1) menu.selectedIndex = 0; // The annotation may name a container that does not exist.
   $("log-controls").hidden = !sources.size;
   if (!pods) return [emptyNote(`You may not list the pods of this ${ref.kind}.`)];
-  if (!sources.size) return [emptyNote(`This ${ref.kind} has no pods, and therefore no logs.`)];
-  const { pod, container } = sources.get(menu.value);
+  const source = sources.get(menu.value);
+  if (!source) return [emptyNote(`This ${ref.kind} has no pods, and therefore no logs.`)];
+  const { pod, container } = source;
   // One more line tells whether any are left out.
   const query = { container, tailLines: MAX_LOG_LINES + 1, previous: $("log-previous").checked };
   const lines = splitLines(await api.getText(`${objectPath(pod)}/log`, { query, signal }));
@@ -57,17 +65,24 @@ export async function renderLogs({ api, ref, pods, signal }) {
   return [...(lines.length > MAX_LOG_LINES ? [emptyNote(`Showing the last ${MAX_LOG_LINES} lines.`)] : []), preformatted(text)];
 }
 
-/** Show the object as `kubectl get -o yaml` does, without its managed fields. */
+/**
+ * Show the object as `kubectl get -o yaml` does, without its managed fields.
+ * @param {TabContext} context
+ */
 export async function renderYaml({ api, ref, signal }) {
   const text = await api.getText(objectPath(ref), { accept: "application/yaml", signal });
   return [preformatted(text.replace(MANAGED_FIELDS, ""))];
 }
 
+/** @param {string} text */
 function splitLines(text) {
   return text.split(/(?<=\n)/);
 }
 
-/** Each line is a node of its own, so that a selected line stays selected while others change. */
+/**
+ * Each line is a node of its own, so that a selected line stays selected while others change.
+ * @param {string} text
+ */
 function preformatted(text) {
   const element = h("pre");
   for (const line of splitLines(text)) element.append(line);

@@ -1,6 +1,8 @@
 // Turn a program's output into the text that a terminal would leave.
 // This module has no side effects, so tests can run it in Node.js.
 
+/* oxlint-disable no-control-regex -- They are this module's subject. */
+
 const HAS_CONTROLS = /[\0-\x08\x0b-\x1f\x7f-\x9f]/;
 const TOKENS = new RegExp([
   /\x1b\[(?<parameters>[0-?]*)[ -/]*(?<command>[@-~])?/, // moves the cursor, erases, or sets a color
@@ -10,12 +12,16 @@ const TOKENS = new RegExp([
 ].map(({ source }) => source).join("|"), "gu");
 const MAX_INDENT = 200; // how far the cursor can move past the end of a line
 
-/** Apply carriage returns, backspaces and the codes that move the cursor or erase a line. Drop all other codes. */
+/**
+ * Apply carriage returns, backspaces and the codes that move the cursor or erase a line. Drop all other codes.
+ * @param {string} text
+ */
 export function applyControls(text) {
   if (!HAS_CONTROLS.test(text)) return text;
+  /** @type {string[][]} */
   const lines = [[]];
   let [row, column] = [0, 0];
-  for (const { groups: { parameters, command = "", character } } of text.matchAll(TOKENS)) {
+  for (const { groups: { parameters, command = "", character } = {} } of text.matchAll(TOKENS)) {
     const line = lines[row];
     const number = Number.parseInt(parameters) || 0;
     const count = number || 1;
@@ -32,6 +38,7 @@ export function applyControls(text) {
       line.length = Math.min(line.length, column);
     } else {
       const rows = { A: -count, F: -count, B: count, E: count }[command] ?? 0;
+      /** @type {Record<string, number>} */
       const columns = { "\r": 0, "\b": column - 1, C: column + count, D: column - count, E: 0, F: 0, G: count - 1 };
       row = clamp(row + rows, lines.length - 1);
       column = clamp(columns[character ?? command] ?? column, lines[row].length + MAX_INDENT);
@@ -40,6 +47,10 @@ export function applyControls(text) {
   return lines.map((line) => Array.from(line, (character) => character ?? " ").join("")).join("\n");
 }
 
+/**
+ * @param {number} value
+ * @param {number} maximum
+ */
 function clamp(value, maximum) {
   return Math.max(0, Math.min(value, maximum));
 }

@@ -6,8 +6,7 @@ const KEY = "kube32-sim-theme";
 const ORDER = ["system", "light", "dark"];
 
 export function setUpTheme() {
-  let theme = localStorage.getItem(KEY);
-  if (!ORDER.includes(theme)) theme = "system";
+  let theme = ORDER.find((name) => name === localStorage.getItem(KEY)) ?? "system";
   const show = () => {
     document.documentElement.dataset.theme = theme;
     setText($("theme"), `Theme: ${theme}`);

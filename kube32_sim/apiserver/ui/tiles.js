@@ -1,5 +1,8 @@
-// Node tiles, for a fleet: each has the node's name and type, its memory and a mark for each pod.
+// Node tiles, for a fleet: each has the node's name, firmware and type, its memory and a mark for each pod.
 
+/** @import { Clock } from "./clock.js" */
+/** @import { NodeRecord, PodRecord } from "./objects.js" */
+/** @import { State } from "./state.js" */
 import { $, h, setText, set, sync } from "./dom.js";
 import { describeKind, nodeUsage } from "./health.js";
 import { drawHeartbeat } from "./heartbeats.js";
@@ -11,6 +14,10 @@ import { createScriptTag, drawBars } from "./widgets.js";
 const MAX_WIDE_TILES = 30;
 
 export class Tiles {
+  /**
+   * @param {State} state
+   * @param {Clock} clock
+   */
   constructor(state, clock) {
     this.state = state;
     this.clock = clock;
@@ -18,21 +25,31 @@ export class Tiles {
     this.focus = new RovingFocus(this.list);
   }
 
-  /** Show the named nodes. Existing tiles are updated only if `isDirty(name)`. */
-  draw(names, isDirty) {
-    set(this.list, "data-dense", String(names.length > MAX_WIDE_TILES));
-    sync(this.list, names, createTile, (tile, name) => {
-      if (isDirty(name) || !tile.dataset.state) this.update(tile, this.state.nodes.get(name));
+  /**
+   * Show some nodes. Existing tiles are updated only if `isDirty(name)`.
+   * @param {Map<string, NodeRecord>} nodes
+   * @param {(name: string) => boolean} isDirty
+   */
+  draw(nodes, isDirty) {
+    set(this.list, "data-dense", String(nodes.size > MAX_WIDE_TILES));
+    sync(this.list, nodes, createTile, (tile, node) => {
+      if (isDirty(node.name) || !tile.dataset.state) this.update(tile, node);
     });
     this.focus.refresh();
   }
 
+  /**
+   * @param {Element} tile
+   * @param {NodeRecord} node
+   */
   update(tile, node) {
     const [head, kind, badge, heartbeat, bars, marks] = tile.children;
+    const [, script, version] = head.children;
     set(tile, "data-state", node.health.state);
-    head.lastElementChild.hidden = !node.scripted;
+    script.toggleAttribute("hidden", !node.scripted);
+    setText(version, node.firmware?.version ?? "");
     setText(kind, describeKind(node));
-    badge.hidden = node.health.state === "good";
+    badge.toggleAttribute("hidden", node.health.state === "good");
     setText(badge, node.health.text);
     drawHeartbeat(heartbeat, node, this.clock.now());
     drawBars(bars, node, nodeUsage(node).slice(0, 1));
@@ -40,9 +57,11 @@ export class Tiles {
   }
 }
 
-function createTile(name) {
+/** @param {NodeRecord} node */
+function createTile({ name }) {
+  const title = h("h3", {}, objectLink({ kind: "Node", name }, { tabindex: "-1" }, name));
   return h("li", { class: "tile" },
-    h("div", { class: "head" }, h("h3", {}, objectLink({ kind: "Node", name }, { tabindex: "-1" }, name)), createScriptTag()),
+    h("div", { class: "head" }, title, createScriptTag(), h("span", { class: "version", title: "Firmware version" })),
     h("p", { class: "kind" }),
     h("p", { class: "badge" }),
     h("ul", { class: "heartbeat" }),
@@ -50,10 +69,13 @@ function createTile(name) {
     h("div", { class: "marks", role: "group", "aria-label": `Pods on ${name}` }));
 }
 
+/**
+ * @param {Element} container
+ * @param {Map<string, PodRecord>} pods
+ */
 function drawMarks(container, pods) {
-  const create = (key) => objectLink(pods.get(key), { class: "mark", tabindex: "-1" });
-  sync(container, [...pods.keys()].sort(compareNames), create, (mark, key) => {
-    const pod = pods.get(key);
+  const sorted = new Map([...pods].toSorted(([a], [b]) => compareNames(a, b)));
+  sync(container, sorted, (pod) => objectLink(pod, { class: "mark", tabindex: "-1" }), (mark, pod) => {
     set(mark, "data-tone", pod.tone);
     set(mark, "title", `${displayName(pod)}: ${pod.shown}, ${pod.ready} ready`);
   });

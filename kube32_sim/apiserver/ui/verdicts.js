@@ -1,32 +1,40 @@
 // The lists of Services and workloads. The server judges each of them, in `features/why/verdicts.py`.
 
-import { KINDS } from "./kinds.js";
+/** @import { Api } from "./api.js" */
+/** @import { Kind } from "./kinds.js" */
+/** @import { Summary } from "./polled-list.js" */
 import { PolledList } from "./polled-list.js";
 
-const WORKLOAD_KINDS = ["Deployment", "ReplicaSet", "StatefulSet", "DaemonSet", "Job", "CronJob"];
+/** @type {Kind[]} */
+const WORKLOAD_KINDS = ["Deployment", "ReplicaSet", "ReplicationController", "StatefulSet", "DaemonSet", "Job", "CronJob"];
 
-/** The Services of Devices are left to `deviceList`, unless the user may not list Devices. */
+/**
+ * @param {Api} api
+ * @param {{denied: boolean}} deviceList The Services of Devices are left to it, unless the user may not list Devices.
+ */
 export function createServiceList(api, deviceList) {
-  const buildRows = ([{ items }]) => items.filter((service) => deviceList.denied || !belongsToDevice(service)).map((service) => {
-    const row = buildRow("Service", service);
-    return { ...row, tab: row.done ? "status" : "why" };
-  });
-  return new PolledList(api, { id: "services", emptyText: "No Services.", resources: [KINDS.get("Service")], buildRows });
+  /** @type {(service: Kube.Service) => Summary | null} */
+  const summarize = ({ metadata, summary: { verdict } }) => {
+    if (belongsToDevice(metadata) && !deviceList.denied) return null;
+    return { ...verdict, amount: verdict.headline, tab: verdict.done ? "status" : "why" };
+  };
+  return new PolledList(api, { id: "services", emptyText: "No Services.", kinds: ["Service"], summarize });
 }
 
+/** @param {Api} api */
 export function createWorkloadList(api) {
-  const buildRows = (lists) => WORKLOAD_KINDS.flatMap((kind, index) => lists[index].items.map((workload) => {
-    const row = buildRow(kind, workload);
-    return { ...row, text: `${kind} · ${row.text}` };
-  }));
-  const resources = WORKLOAD_KINDS.map((kind) => KINDS.get(kind));
-  return new PolledList(api, { id: "workloads", emptyText: "No workloads.", resources, buildRows });
+  return new PolledList(api, { id: "workloads", emptyText: "No workloads.", kinds: WORKLOAD_KINDS, summarize: summarizeWorkload });
 }
 
-function buildRow(kind, { metadata: { namespace, name }, summary: { verdict } }) {
-  return { ref: { kind, namespace, name }, ...verdict, amount: verdict.headline };
+/**
+ * @param {Kube.Workload} workload
+ * @param {Kind} kind
+ */
+function summarizeWorkload({ summary: { verdict } }, kind) {
+  return { ...verdict, amount: verdict.headline, text: [kind, verdict.text].filter(Boolean).join(" · ") };
 }
 
-function belongsToDevice({ metadata }) {
-  return (metadata.ownerReferences ?? []).some(({ apiVersion, kind }) => apiVersion === "kube32.io/v1" && kind === "Device");
+/** @param {Kube.Metadata} metadata */
+function belongsToDevice({ ownerReferences = [] }) {
+  return ownerReferences.some(({ apiVersion, kind }) => apiVersion === "kube32.io/v1" && kind === "Device");
 }

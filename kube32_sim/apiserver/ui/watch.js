@@ -1,6 +1,8 @@
 // List a resource, and then follow it with a watch.
 
-import { ApiError, createApiError, isDenied } from "./api.js";
+/** @import { Api } from "./api.js" */
+/** @import { Resource } from "./kinds.js" */
+import { createApiError, hasCode, isDenied } from "./api.js";
 import { Poller } from "./poller.js";
 
 const PAGE_SIZE = 500;
@@ -11,54 +13,82 @@ const WATCH_MS = 10_000;
 const SILENT_MS = 15_000;
 
 /**
- * Calls the handlers list(items) and event(type, object), where `items` is null if the user may not list them.
- *
- * It only lists, again and again, unless `mayWatch` is set. If a watch breaks off, it dispatches "interrupted" and lists
- * again. It does not resume, because a restarted server on a virtual clock would accept the old cluster's revision.
+ * It only lists, again and again, unless `mayWatch` is set and the user is permitted to watch. If a watch breaks off, it
+ * dispatches "interrupted" and lists again. It does not resume, because a restarted server on a virtual clock would
+ * accept the old cluster's revision.
+ * @template {Kube.Item} Item
  */
 export class Watch extends Poller {
-  constructor(api, resource, handlers) {
+  /**
+   * @param {Api} api
+   * @param {Resource} resource
+   * @param {(items: Item[] | null) => void} onList It gets null if the user may not list them.
+   * @param {(type: string, object: Item) => void} onEvent
+   */
+  constructor(api, resource, onList, onEvent) {
     super(resource.plural, (signal) => this.follow(signal), POLL_INTERVAL_MS);
-    Object.assign(this, { api, resource, handlers });
+    this.api = api;
+    this.resource = resource;
+    this.onList = onList;
+    this.onEvent = onEvent;
     this.mayWatch = false;
+    /** @type {AbortSignal | null} */
     this.watchSignal = null;
   }
 
+  /** @override */
   tick() {
     const isWatching = this.controller?.signal === this.watchSignal;
     if (!isWatching) super.tick();
   }
 
+  /** @param {AbortSignal} signal */
   async follow(signal) {
     let version = await this.list(signal);
     this.intervalMs = Math.max(POLL_INTERVAL_MS, POLL_PAUSE_FACTOR * (performance.now() - this.startedAt));
     if (!this.mayWatch) return;
     this.watchSignal = signal;
-    while (version) version = await this.watch(version, signal);
+    try {
+      while (version) version = await this.watch(version, signal);
+    } catch (error) {
+      if (hasCode(error, 403)) return; // The next list tells whether that is still permitted.
+      throw error;
+    }
     this.reset();
   }
 
+  /**
+   * @param {AbortSignal} signal
+   * @param {number} limit
+   * @returns {Promise<string | null>}
+   */
   async list(signal, limit = PAGE_SIZE) {
     const items = [];
+    /** @type {NonNullable<Kube.List<Item>["metadata"]>} */
     let metadata = {};
     try {
       do {
         const query = { limit, simSummary: true, ...(metadata.continue && { continue: metadata.continue }) };
+        /** @type {Kube.List<Item>} */
         const page = await this.api.request("GET", this.api.collectionPath(this.resource), { query, signal });
         items.push(...page.items);
-        ({ metadata } = page);
+        metadata = page.metadata ?? {};
       } while (metadata.continue);
     } catch (error) {
       // During a skip, the history may expire between two pages. Like client-go's pager, ask for all objects at once.
-      if (error.code === 410 && metadata.continue) return this.list(signal, 0);
-      if (isDenied(error)) this.handlers.list(null);
+      if (hasCode(error, 410) && metadata.continue) return this.list(signal, 0);
+      if (isDenied(error)) this.onList(null);
       throw error;
     }
-    this.handlers.list(items);
-    return metadata.resourceVersion;
+    this.onList(items);
+    return metadata.resourceVersion ?? null;
   }
 
-  /** Run one watch. Return the resourceVersion from which to continue, or null if the objects must be listed again. */
+  /**
+   * Run one watch. Return the resourceVersion from which to continue, or null if the objects must be listed again.
+   * @param {string} version
+   * @param {AbortSignal} stopSignal
+   */
   async watch(version, stopSignal) {
     const startedAt = performance.now();
     const query = { watch: true, allowWatchBookmarks: true, resourceVersion: version, timeoutSeconds: WATCH_MS / 1000, simSummary: true };
@@ -67,14 +97,15 @@ export class Watch extends Poller {
     this.report("live");
     try {
       for await (const line of this.api.readLines(response, signal)) {
+        /** @type {Kube.WatchEvent<Item>} */
         const { type, object } = JSON.parse(line);
-        if (type === "ERROR") throw createApiError(object.code, object);
-        if (type !== "BOOKMARK") this.handlers.event(type, object);
+        if (type === "ERROR") throw createApiError(object.code ?? 500, object);
+        if (type !== "BOOKMARK") this.onEvent(type, object);
         version = object.metadata.resourceVersion;
       }
       if (performance.now() - startedAt >= WATCH_MS) return version;
     } catch (error) {
-      const hasBrokenOff = error instanceof ApiError && [0, 410].includes(error.code) && !signal.aborted;
+      const hasBrokenOff = hasCode(error, 0, 410) && !signal.aborted;
       if (!hasBrokenOff) throw error;
     }
     this.dispatchEvent(new Event("interrupted"));

@@ -1,26 +1,37 @@
 // The Why tab of the detail view, which shows what `kube32-sim why` prints.
 
+/** @import { Api } from "./api.js" */
+/** @import { TabContext } from "./details.js" */
+/** @import { Ref } from "./kinds.js" */
 import { h } from "./dom.js";
 import { pluralize } from "./health.js";
-import { KINDS, formatRef } from "./kinds.js";
-import { objectLink } from "./location.js";
+import { referenceLink } from "./location.js";
 import { formatTime } from "./quantities.js";
+import { applyControls } from "./terminal.js";
 
 const PATH = "apis/sim.kube32.io/v1alpha1/explanations";
 const MAX_NAMED_NODES = 3; // per reason
 
-/** Return the status of an object's Explanation. */
+/**
+ * Return the status of an object's Explanation.
+ * @param {Api} api
+ * @param {Ref} ref
+ * @param {AbortSignal} signal
+ */
 export async function explain(api, { kind, namespace, name }, signal) {
   const spec = kind === "Pod" ? { pod: { namespace, name } } : { object: { kind, namespace, name } };
   const body = JSON.stringify({ apiVersion: "sim.kube32.io/v1alpha1", kind: "Explanation", spec });
-  return (await api.request("POST", PATH, { body, signal })).status;
+  /** @type {{status: Sim.Explanation}} */
+  const { status } = await api.request("POST", PATH, { body, signal });
+  return status;
 }
 
+/** @param {string} text */
 export function callout(text) {
   return h("p", { class: "callout" }, text);
 }
 
-/** Return the tab's elements. See `Details` for the fields of the argument. */
+/** @param {TabContext} context */
 export async function renderWhy({ api, ref, signal }) {
   const status = await explain(api, ref, signal);
   const { summary, hints = [], problems = [], upcoming = [], logs = [], causes = [], containers = [], notes = [] } = status;
@@ -29,9 +40,9 @@ export async function renderWhy({ api, ref, signal }) {
     h("p", {}, summary),
     ...section("Problems", problems),
     ...section("Due next", upcoming),
-    ...logs.flatMap(({ pod, container, lines }) => [
+    ...logs.flatMap(({ pod, container, text }) => [
       h("h3", {}, `Last log lines of ${container} in ${pod}`),
-      h("pre", { class: "excerpt" }, lines.join("\n")),
+      h("pre", { class: "excerpt" }, applyControls(text)),
     ]),
     ...hints.map(callout),
     ...section("Result per node", describeNodes(status)),
@@ -42,16 +53,24 @@ export async function renderWhy({ api, ref, signal }) {
   ];
 }
 
+/**
+ * @param {string} title
+ * @param {string[]} lines
+ */
 function section(title, lines) {
   if (!lines.length) return [];
   return [h("h3", {}, title), h("ul", { class: "rows" }, ...lines.map((line) => h("li", {}, h("p", {}, ...allowBreaks(line)))))];
 }
 
-/** Let a long path or taint wrap after a slash, instead of in the middle of a word. */
+/**
+ * Let a long path or taint wrap after a slash, instead of in the middle of a word.
+ * @param {string} text
+ */
 function allowBreaks(text) {
   return text.split(/(?<=\w\/)/).flatMap((part) => [part, h("wbr")]);
 }
 
+/** @param {Sim.Explanation} explanation */
 function describeNodes({ nodes = [], nodesLeftOut }) {
   const lines = [...Map.groupBy(nodes, (node) => node.reason)].map(([reason, group]) => {
     const subject = group.length > MAX_NAMED_NODES ? pluralize(group.length, "node") : group.map((node) => node.name).join(", ");
@@ -60,9 +79,14 @@ function describeNodes({ nodes = [], nodesLeftOut }) {
   return nodesLeftOut ? [...lines, `and ${pluralize(nodesLeftOut, "more node")}`] : lines;
 }
 
+/**
+ * @param {Sim.Cause} cause
+ * @param {number} index
+ * @param {Ref} ref
+ */
 function causeItem({ time, reason, message = "", actor, about, because = [], source = "Recorded", count, firstTime }, index, ref) {
   const facts = [`by ${actor}`];
-  if (because.length) facts.push(`as a result of ${because.length === 1 ? "step" : "steps"} ${because.map((index) => index + 1).join(" and ")}`);
+  if (because.length) facts.push(`as a result of ${because.length === 1 ? "step" : "steps"} ${because.map((step) => step + 1).join(" and ")}`);
   if (source !== "Recorded") facts.push(source === "Event" ? "inferred from an event" : "inferred from the object");
   if (count) facts.push(`${count} times since ${formatTime(firstTime)}`);
   return h("li", { value: index + 1 },
@@ -71,9 +95,13 @@ function causeItem({ time, reason, message = "", actor, about, because = [], sou
     h("p", { class: "about" }, ...describeSubject(about, ref), facts.join(", ")));
 }
 
-/** Name the object that a cause affected, unless it is the selected one. */
+/**
+ * Name the object that a cause affected, unless it is the selected one.
+ * @param {Kube.Reference | undefined} about
+ * @param {Ref} ref
+ */
 function describeSubject(about, ref) {
-  if (!about?.kind || formatRef(about) === formatRef(ref)) return [];
-  const text = `${about.kind.toLowerCase()}/${about.name}`;
-  return [KINDS.has(about.kind) ? objectLink(about, { "data-tab": "why" }, text) : text, ", "];
+  const isSelected = about?.kind === ref.kind && about.name === ref.name && (about.namespace ?? "") === ref.namespace;
+  if (!about?.kind || isSelected) return [];
+  return [referenceLink(about, { "data-tab": "why" }, `${about.kind.toLowerCase()}/${about.name}`), ", "];
 }

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.e2e.ui.helpers import open_page
+from tests.e2e.ui.helpers import open_page, resize
 from tests.e2e.ui.module_proxy import Modules, running_modules
 from tests.support.browser import Browser, start_browser
 from tests.support.fake_api import FakeApi, fake_api
@@ -45,6 +45,8 @@ def browser(window: Browser) -> Iterator[Browser]:
     yield window
     messages = window.drain_console()
     window.emulate()
+    window.execute_cdp_cmd("Emulation.clearDeviceMetricsOverride", {})
+    window.execute_cdp_cmd("Emulation.setTouchEmulationEnabled", {"enabled": False})
     if window.current_url.startswith("http"):
         window.run(CLEAR_STORAGE)
     window.get("about:blank")
@@ -77,12 +79,9 @@ def page(browser: Browser, ui_server: Server) -> Browser:
 
 
 @pytest.fixture
-def phone(browser: Browser) -> Iterator[None]:
+def phone(browser: Browser) -> None:
     """Give the browser a phone's screen."""
-    metrics = {"width": 360, "height": 800, "deviceScaleFactor": 1, "mobile": False}
-    browser.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", metrics)
-    yield
-    browser.execute_cdp_cmd("Emulation.clearDeviceMetricsOverride", {})
+    resize(browser, 360, 800)
 
 
 @pytest.fixture
@@ -96,6 +95,8 @@ def manual_timers(browser: Browser) -> Iterator[None]:
 @pytest.fixture
 def fake() -> Iterator[FakeApi]:
     with fake_api() as running:
+        review = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"
+        running.responses["POST", review] = 201, {"status": {"allowed": True}}
         yield running
 
 

@@ -12,8 +12,13 @@ async function replayEvents(events) {
   return Object.fromEntries([...state.nodes].map(([name, node]) => [name, node.free]));
 }
 
+/** Return the indexes of the subjects that match a filter. */
+async function filterSubjects(subjects, text) {
+  return (await load("filter.js")).applyFilter([...subjects.keys()], text, (index) => subjects[index]);
+}
+
 for await (const line of createInterface({ input: process.stdin })) {
   const { module, call, args } = JSON.parse(line);
-  const result = module ? (await load(module))[call](...args) : await replayEvents(...args);
+  const result = module ? (await load(module))[call](...args) : await { replayEvents, filterSubjects }[call](...args);
   console.log(JSON.stringify(result ?? null));
 }

@@ -8,6 +8,18 @@ from tests.support.browser import Browser
 from tests.support.fake_api import JsonObject
 from tests.support.http import Http
 
+# A browser test is costly, so each subject pairs these servers with three widths, and each subject does so differently.
+SETUPS = {
+    "kube32": ("--board", "generic"),
+    "kubernetes": ("--profile", "kubernetes"),
+    "0.2-strict": ("--board", "generic", "--firmware", "0.2", "--strict"),
+}
+ECHO = "wasm://embedded/echo"
+FIND_OVERFLOW = """
+    const boxes = [document.documentElement, ...document.querySelectorAll("main section, #details-body, .board")];
+    const overflowing = boxes.filter((box) => box.scrollWidth > box.clientWidth);
+    return overflowing.map((box) => box.id || box.innerText.slice(0, 40));"""
+
 XSS = '<img src=x onerror="window.hurt=1"><script>window.hurt=2</script>"\'`${1}</li>&amp;'
 
 DELAY_REQUESTS = """
@@ -23,6 +35,18 @@ def open_page(browser: Browser, url: str, state: str = "live", *, query: str = "
         browser.wait(f"document.querySelector(':is(#{name}, #{name}-note):not(:empty)')")
     browser.run("await new Promise(requestAnimationFrame)")  # The page draws listed objects in the next frame.
     return browser
+
+
+def resize(browser: Browser, width: int, height: int = 667, *, mobile: bool = False) -> None:
+    """Set the size of the window until the test ends."""
+    metrics = {"width": width, "height": height, "deviceScaleFactor": 1, "mobile": mobile}
+    browser.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", metrics)
+
+
+def sign_in(browser: Browser, url: str, token: str) -> None:
+    """Store a token for the next page that is opened."""
+    browser.get(f"{url}/ui/icon.svg")
+    browser.run("sessionStorage.setItem('kube32-sim-token', arguments[0])", token)
 
 
 def item(ref: str) -> str:

@@ -92,7 +92,8 @@ def test_tab_reaches_all_controls_and_only_first_board(page: Browser, api: Http)
         "Theme: system", "Nodes ready 4 of 4", "Pods ready 0 of 0", "Pods pending 0", "Pods failing 0",
         "Namespace", "Show",
         "Filter by name, state, label or pod", "Nodes or pods to show", "View", "esp32-s3-0", "Power off esp32-s3-0",
-        "Disconnect esp32-s3-0", "Flap esp32-s3-0", "kubernetes", "Manifest (YAML or JSON)", "Profile", "Preview",
+        "Disconnect esp32-s3-0", "Flap esp32-s3-0", "Bad firmware esp32-s3-0", "kubernetes", "Manifest (YAML or JSON)",
+        "Profile", "Preview",
     ]  # fmt: skip
 
 

@@ -61,6 +61,7 @@ def test_pod_has_the_status_and_ready_count_of_kubectl(browser: Browser, server:
 def test_job_has_the_headline_of_why(browser: Browser, server: Server) -> None:
     open_page(browser, server.url)
     assert browser.text(f"{item('job/default/queue')} .amount") == "Complete, 3 succeeded, 0 active, 0 failed"
+    assert browser.text(f"{item('job/default/queue')} p") == "Job"
 
 
 def test_log_opens_on_the_failing_container(browser: Browser, server: Server) -> None:
@@ -103,6 +104,8 @@ def test_events_show_their_namespace(browser: Browser, server: Server) -> None:
         ("not ready", ["linux-1"]),
         ("Ready", ["linux-0"]),
         ("powered off", ["linux-1"]),
+        ("stopped", ["linux-1"]),
+        ("os=linux,hostname!=linux-1", ["linux-0"]),
         ("Init:0/1", ["linux-0"]),
     ],
 )

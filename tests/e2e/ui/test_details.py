@@ -9,7 +9,7 @@ from tests.e2e.ui.helpers import XSS, advance, open_page, open_tab, set_fault, w
 from tests.support.browser import Browser
 from tests.support.fake_api import FakeApi
 from tests.support.http import Http
-from tests.support.objects import deployment, pod, workload
+from tests.support.objects import deployment, pod, with_kind, workload
 from tests.support.servers import running_server
 
 PODS = "/api/v1/namespaces/default/pods"
@@ -112,7 +112,10 @@ def test_details_do_not_render_server_data_as_html(browser: Browser, fake: FakeA
     status = {"conditions": [{"type": XSS, "status": XSS}], "containerStatuses": [{"name": XSS, "state": state}]}
     spec = {"nodeName": XSS, "containers": [{"name": XSS, "image": XSS}]}
     path = f"{PODS}/" + quote(XSS, safe="'()")  # as encodeURIComponent does
-    fake.responses["GET", path] = 200, pod(XSS, namespace="default", labels={XSS: XSS}, spec=spec, status=status)
+    fake.responses["GET", path] = (
+        200,
+        with_kind("Pod", pod(XSS, namespace="default", labels={XSS: XSS}, spec=spec, status=status)),
+    )
     cause = {"reason": XSS, "message": XSS, "actor": XSS, "about": {"kind": "Node", "name": XSS}}
     explanation = {"summary": XSS, "hints": [XSS], "causes": [cause], "notes": [XSS]}
     fake.responses["POST", "/apis/sim.kube32.io/v1alpha1/explanations"] = 200, {"status": explanation}

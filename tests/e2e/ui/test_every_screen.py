@@ -8,7 +8,14 @@ import pytest
 from selenium.webdriver import Keys
 
 from kube32_sim.apimachinery.types import JsonObject
-from tests.e2e.ui.helpers import advance, item, open_page, set_fault, wait_for_text, wait_for_texts
+from tests.e2e.ui.helpers import (
+    FIND_OVERFLOW,
+    advance,
+    open_page,
+    resize,
+    sign_in,
+    wait_for_texts,
+)
 from tests.support.browser import Browser
 from tests.support.objects import container, deployment, pod, pod_template, service, with_kind
 from tests.support.servers import ADMIN_TOKEN, Server, admin_token_file, running_server
@@ -22,10 +29,6 @@ SETUPS = {
 }
 LONG_LABEL = "x" * 63
 LONG_NAME = ".".join([LONG_LABEL] * 4)[:253]
-FIND_OVERFLOW = """
-    const boxes = [document.documentElement, ...document.querySelectorAll("main section, #details-body, .board")];
-    const overflowing = boxes.filter((box) => box.scrollWidth > box.clientWidth);
-    return overflowing.map((box) => box.id || box.innerText.slice(0, 40));"""
 
 
 @pytest.fixture(scope="module", params=SETUPS)
@@ -49,14 +52,11 @@ def server(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFact
 
 
 @pytest.fixture(params=[320, 390, 1024, 1440])
-def screen(request: pytest.FixtureRequest, browser: Browser, server: Server) -> Iterator[Browser]:
-    """Yield a window of some width, in which the administrator has signed in."""
-    metrics = {"width": request.param, "height": 667, "deviceScaleFactor": 1, "mobile": False}
-    browser.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", metrics)
-    browser.get(f"{server.url}/ui/icon.svg")
-    browser.run("sessionStorage.setItem('kube32-sim-token', arguments[0])", ADMIN_TOKEN)
-    yield browser
-    browser.execute_cdp_cmd("Emulation.clearDeviceMetricsOverride", {})
+def screen(request: pytest.FixtureRequest, browser: Browser, server: Server) -> Browser:
+    """Return a window of some width, in which the administrator has signed in."""
+    resize(browser, request.param)
+    sign_in(browser, server.url, ADMIN_TOKEN)
+    return browser
 
 
 def list_cards(browser: Browser) -> list[str]:
@@ -69,30 +69,6 @@ def preview(browser: Browser, obj: JsonObject) -> str:
     browser.run("document.querySelector('#preview-form').requestSubmit()")
     browser.wait("document.querySelector('#preview-status').innerText !== 'Loading…'")
     return browser.text("#preview-status")
-
-
-def test_second_tap_hits_the_same_button(screen: Browser, server: Server) -> None:
-    open_page(screen, server.url)
-    names = list_cards(screen)
-    button = f"[aria-label='Power off {names[3]}']"
-    screen.run("document.querySelector(arguments[0]).scrollIntoView({block: 'center'})", button)
-    screen.run("await new Promise(requestAnimationFrame); await new Promise(requestAnimationFrame)")
-    box = screen.run("return document.querySelector(arguments[0]).getBoundingClientRect().toJSON()", button)
-    find_label = f"return document.elementFromPoint({box['x'] + 9}, {box['y'] + box['height'] / 2}).ariaLabel"
-    with closing(server.http()) as api:
-        try:
-            screen.click(button)
-            wait_for_text(screen, item(f"node/{names[3]}"), "NotReady in")
-            assert screen.run(find_label) == f"Power off {names[3]}"
-            set_fault(api, names[0], "partitioned")  # Its card grows, above the button.
-            screen.wait("document.querySelectorAll('#boards .heartbeat:not(:empty)').length === 2")
-            assert screen.run(find_label) == f"Power off {names[3]}"
-            assert list_cards(screen) == names
-        finally:
-            set_fault(api, names[0], None)
-            set_fault(api, names[3], None)
-            advance(api, "1m")
-    assert box["height"] >= 44 or screen.run("return innerWidth") > 390
 
 
 def test_verdicts_are_those_of_the_commands(screen: Browser, server: Server) -> None:

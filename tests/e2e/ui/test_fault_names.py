@@ -10,7 +10,7 @@ from kube32_sim.fault_kinds import SILENCING_FAULT_KINDS
 
 @pytest.mark.parametrize(
     ("module", "constant", "pattern"),
-    [("health.js", "OUTAGES", r'\["(.*?)"'), ("widgets.js", "FAULT_ACTIONS", r'fault: "(.*?)"')],
+    [("health.js", "OUTAGES", r'\["(.*?)"'), ("faults.js", "FAULT_ACTIONS", r'fault: "(.*?)"')],
 )
 def test_ui_names_exactly_the_faults_that_silence_a_node(module: str, constant: str, pattern: str) -> None:
     source = files("kube32_sim.apiserver.ui").joinpath(module).read_text(encoding="utf-8")

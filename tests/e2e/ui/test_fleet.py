@@ -199,7 +199,7 @@ def test_user_without_access_to_services_or_forecasts_sees_the_rest(browser: Bro
     fake.responses["GET", "/api/v1/services"] = FORBIDDEN
     fake.responses["GET", FORECASTS] = FORBIDDEN
     open_page(browser, fake.url)
-    wait_for_text(browser, "#services-note", "Access denied: services.")
+    wait_for_text(browser, "#services-note", "You may not list services in all namespaces.")
     wait_for_text(browser, "#nodes", "permission to list nodes, pods and Leases")
     assert browser.texts("#boards h3") == ["a"]
     assert browser.text("#connection") == "Live"

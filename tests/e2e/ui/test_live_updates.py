@@ -7,7 +7,7 @@ import pytest
 from selenium.webdriver import Keys
 
 from kube32_sim.apimachinery.types import JsonObject
-from tests.e2e.ui.helpers import XSS, open_page, watched_node
+from tests.e2e.ui.helpers import XSS, open_page, wait_for_text, watched_node
 from tests.support import objects
 from tests.support.browser import Browser
 from tests.support.fake_api import FakeApi
@@ -136,7 +136,8 @@ def test_boards_stay_visible_when_pods_are_forbidden(browser: Browser, fake: Fak
     wait_for_boards(browser, "a")
     fake.list_error = 403, {"kind": "Status", "code": 403, "message": "pods are not for you"}
     fake.end("pods")
-    browser.wait("document.querySelector('#connection').innerText === 'Access denied: pods'")
+    wait_for_text(browser, "#scope", "You may not list pods in all namespaces.")
+    browser.wait("document.body.dataset.connection === 'live'")
     assert browser.texts("#boards h3") == ["a"]
 
 

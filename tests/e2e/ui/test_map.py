@@ -9,7 +9,7 @@ from selenium.webdriver import Keys
 from tests.e2e.ui.helpers import advance, find_violations, open_page, open_tab, set_fault, wait_for_text, watched_node
 from tests.support.browser import Browser
 from tests.support.fake_api import FakeApi
-from tests.support.objects import pod
+from tests.support.objects import pod, with_kind
 from tests.support.servers import running_server
 
 MAP_NAMES = "[...document.querySelectorAll('#map a')].map((cell) => cell.dataset.name)"
@@ -108,6 +108,18 @@ def test_map_is_one_tab_stop_and_opens_by_keyboard(browser: Browser, fake: FakeA
     assert browser.focused().startswith("n499: Ready, cordoned"), "the focus follows the node to the front"
 
 
+def test_click_leaves_the_map_in_place_and_marks_only_its_node(browser: Browser, fake: FakeApi) -> None:
+    fake.objects["nodes"] = [watched_node(f"n{number}") for number in range(200)]
+    open_page(browser, fake.url)
+    measure = "return document.querySelector('#map [data-name=n150]').getBoundingClientRect().toJSON()"
+    before = browser.run(measure)
+    browser.click("#map [data-name=n150]")
+    browser.wait("document.querySelector('#map [aria-current]')")
+    assert browser.run(measure) == before
+    assert browser.run(f"return {MAP_NAMES.replace('#map a', '#map :is(:hover, [aria-current])')}") == ["n150"]
+    assert browser.text("#map-caption").startswith("n150: ")
+
+
 def test_filter_is_kept_in_url_and_few_matches_become_cards(browser: Browser, fake: FakeApi) -> None:
     fake.objects["nodes"] = [watched_node(f"n{number}") for number in range(60)]
     open_page(browser, fake.url, query="only=nonsense&view=nonsense&color=nonsense&tab=nonsense")
@@ -124,7 +136,7 @@ def test_filter_is_kept_in_url_and_few_matches_become_cards(browser: Browser, fa
 def test_axe_reports_no_violations_in_map_and_details(browser: Browser, fake: FakeApi, theme: str) -> None:
     cordoned = watched_node("cordoned", spec={"unschedulable": True})
     fake.objects["nodes"] = [cordoned, *(watched_node(f"n{number}") for number in range(20))]
-    fake.responses["GET", "/api/v1/nodes/cordoned"] = 200, cordoned
+    fake.responses["GET", "/api/v1/nodes/cordoned"] = 200, with_kind("Node", cordoned)
     browser.emulate(prefers_color_scheme=theme, prefers_reduced_motion="reduce")
     open_page(browser, fake.url, query="view=map&selected=node/cordoned")
     wait_for_text(browser, "#details-body", "Power off")

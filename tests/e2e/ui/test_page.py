@@ -85,9 +85,9 @@ def test_card_shows_taints_and_cordon_until_removed(page: Browser, api: Http) ->
 def test_details_of_a_board_inject_bad_firmware(page: Browser, api: Http) -> None:
     page.click("#boards [data-ref='node/esp32-s3-1']")
     wait_for_text(page, "#details-body", "Bad firmware")
-    page.click("[aria-label='Bad firmware esp32-s3-1']")
+    page.click("#details [aria-label='Bad firmware esp32-s3-1']")
     try:
-        page.wait("document.querySelector('[aria-label^=Bad]').disabled")
+        page.wait("document.querySelector('#details [aria-label^=Bad]').disabled")
         assert page.text("#details-state") == "Ready, bad-firmware"
     finally:
         set_fault(api, "esp32-s3-1", None)
