@@ -16,6 +16,7 @@ from tempfile import TemporaryDirectory
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.history.request_log import ClientRequest
+from kube32_sim.options.serve import FirmwareName
 from kube32_sim.testing.kubelet_checks.bench import WRITE_METHODS, Bench
 from kube32_sim.testing.kubelet_checks.runner import CheckRunner
 from tests.conformance.kubelet_checks.recordings import CASES, follow_new_pods, save_recordings
@@ -87,7 +88,7 @@ def _select_requests(requests: Sequence[ClientRequest]) -> list[ClientRequest]:
     return selected
 
 
-async def record(program: Path, firmware: str, check: str, options: Sequence[str]) -> JsonObject:
+async def record(program: Path, firmware: FirmwareName, check: str, options: Sequence[str]) -> JsonObject:
     with TemporaryDirectory() as directory:
         recorder = Recorder([*build_worker_command(program, "{url}", "{name}", directory), *options], firmware=firmware)
         (result,) = await recorder.run([check])
@@ -98,7 +99,7 @@ async def record(program: Path, firmware: str, check: str, options: Sequence[str
     return recording
 
 
-async def update_recordings(program: Path, firmware: str) -> None:
+async def update_recordings(program: Path, firmware: FirmwareName) -> None:
     recordings = await asyncio.gather(*(record(program, firmware, *case) for case in CASES.values()))
     save_recordings(firmware, dict(zip(CASES, recordings, strict=True)))
     print(f"recorded {len(CASES)} checks of firmware {firmware}")

@@ -5,11 +5,12 @@ from pathlib import Path
 
 import pytest
 
+from kube32_sim.options.serve import FirmwareName
 from tests.support.real_worker import find_program, read_firmware
 from tools.host_simulator import PrivateNetwork
 
 
-def prepare_recording() -> tuple[Path, str]:
+def prepare_recording() -> tuple[Path, FirmwareName]:
     """Return the program that KUBE32_BIN names and its firmware, after entering a `PrivateNetwork`. Or else exit."""
     try:
         program = find_program()

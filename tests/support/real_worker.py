@@ -9,9 +9,11 @@ import re
 import subprocess
 from collections.abc import Sequence
 from pathlib import Path
+from typing import cast
 
 import pytest
 
+from kube32_sim.options.serve import FirmwareName
 from tests.support.waiting import WAIT_TIMEOUT
 
 
@@ -30,7 +32,7 @@ def in_private_network(command: Sequence[str]) -> list[str]:
     return ["unshare", "--map-root-user", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh", *command]
 
 
-def read_firmware(program: Path) -> str:
+def read_firmware(program: Path) -> FirmwareName:
     """Return the value of `--firmware` that goes with the program. The baseline has no `--version`."""
     command = in_private_network([str(program), "--version"])
     result = subprocess.run(command, capture_output=True, text=True, timeout=WAIT_TIMEOUT, check=False)
@@ -38,7 +40,7 @@ def read_firmware(program: Path) -> str:
         return "baseline"
     release = re.search(r"(\d+\.\d+)\.\d+", result.stdout)
     assert release, f"{program} did not print its version: {result.stdout}{result.stderr}"
-    return release[1]
+    return cast("FirmwareName", release[1])
 
 
 def build_worker_command(program: Path, url: str, name: str, data_directory: Path | str) -> list[str]:

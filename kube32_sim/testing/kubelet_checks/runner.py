@@ -17,6 +17,7 @@ from kube32_sim.apimachinery.util.crashes import BackgroundTaskError
 from kube32_sim.apimachinery.util.hosts import get_client_host, list_remote_hosts
 from kube32_sim.cluster.engine import Engine
 from kube32_sim.options import OptionKeywords, ServeOptions
+from kube32_sim.options.serve import FirmwareName
 from kube32_sim.testing.kubelet_checks.bench import DEFAULT_LEASE_SECONDS, Bench, CheckError, CheckSkippedError
 from kube32_sim.testing.kubelet_checks.checks import BEGIN_WITH_POD, CHECKS, NEED_POD, join
 from kube32_sim.testing.kubelet_checks.evidence import (
@@ -72,7 +73,7 @@ class CheckRunner:
     timeout: float | None = None
     jobs: int | None = None
     strict: bool = False
-    firmware: str | None = None
+    firmware: FirmwareName | None = None
     on_finished: Callable[[str], None] = lambda name: None
     _join_failures: dict[str, str] = field(default_factory=dict, init=False)
     _pod_starts: _PodStarts = field(default_factory=_PodStarts, init=False)
@@ -143,7 +144,7 @@ class BoardRunner:
     port: int
     timeout: float | None = None
     strict: bool = False
-    firmware: str | None = None
+    firmware: FirmwareName | None = None
     on_finished: Callable[[str], None] = lambda name: None
     notify: Callable[[str], None] = lambda line: None
 

@@ -11,7 +11,9 @@ from pathlib import Path
 
 from kube32_sim.apimachinery.group_resources import PODS
 from kube32_sim.apimachinery.meta import get_annotations
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.kube32 import WASM_SHA256
+from kube32_sim.cluster.engine import Engine
 
 RECORDINGS = Path(__file__).with_name("recorded")
 
@@ -29,9 +31,9 @@ CASES = {
 """The check of each recording, and the worker's options."""
 
 
-def follow_new_pods(cluster):
+def follow_new_pods(cluster: Engine) -> list[JsonObject]:
     """Return a list that gets each new pod's identity, and the `workload` on which a real kubelet's answer depends."""
-    pods = []
+    pods: list[JsonObject] = []
 
     def note(event):
         if event.type == "ADDED":
@@ -55,6 +57,6 @@ def load_recordings(firmware):
     return json.loads(lzma.decompress((RECORDINGS / f"{firmware}.json.xz").read_bytes()))
 
 
-def save_recordings(firmware, recordings):
+def save_recordings(firmware: str, recordings: JsonObject) -> None:
     RECORDINGS.mkdir(exist_ok=True)
     (RECORDINGS / f"{firmware}.json.xz").write_bytes(lzma.compress(json.dumps(recordings, indent=1).encode()))
