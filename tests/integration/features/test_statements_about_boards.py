@@ -62,6 +62,7 @@ TRUE_OF_EVERY_FIRMWARE = (
     "real boards would reject this request",
     # Requests and limits
     "understands only {}=true",
+    "uploads new lines shortly after",
     "does not serve /watch/ paths",
     "kube32 requires the request body",
     "kube32 requires metadata.name",
