@@ -13,6 +13,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
+from typing import cast
 
 import uvloop
 
@@ -21,6 +22,7 @@ from benchmarks.kube_apiserver import Sample
 from benchmarks.load import encode_request, send_request
 from benchmarks.processes import ProcessManager, read_cpu_seconds
 from kube32_sim import Cluster
+from kube32_sim.options.serve import FirmwareName
 from tests.conformance.kube32 import objects
 from tests.conformance.kube32.server import NEVER, Setup
 from tests.support.real_worker import build_worker_command, read_firmware
@@ -77,7 +79,7 @@ def format_median(samples: Sequence[Sample]) -> str:
     return f"{rate:,.0f}/s, {cpu_ms:.2f} ms of CPU"
 
 
-async def compare_requests(real: HostSimulator, firmware: str) -> None:
+async def compare_requests(real: HostSimulator, firmware: FirmwareName) -> None:
     """Print a row for each operation. The servers take turns, so that a change in the machine's speed hits both."""
     processes = ProcessManager()
     try:
@@ -126,7 +128,7 @@ def time_real_failure(program: Path, network: PrivateNetwork) -> float:
     return time.perf_counter() - started
 
 
-def time_simulated_failure(firmware: str) -> float:
+def time_simulated_failure(firmware: FirmwareName) -> float:
     """Return the seconds for the same test with a `Cluster`."""
     started = time.perf_counter()
     with Cluster(firmware=firmware, board="generic", nodes=len(NODES), clock="virtual") as cluster:
@@ -147,7 +149,7 @@ def main() -> None:
     program = Path(os.environ.get("KUBE32_BIN", "")).absolute()
     if not program.is_file():
         parser.error("set KUBE32_BIN to the path of kube32's host simulator")
-    firmware = read_firmware(program)
+    firmware = cast(FirmwareName, read_firmware(program))
     network = PrivateNetwork()
     print(f"| Firmware {firmware} | kube32's host simulator | kube32-sim |\n| --- | --- | --- |")
     with run_control_plane(program, network, Setup(reconcile_interval=None)) as server:
