@@ -804,3 +804,8 @@ def test_explain_advises_a_node_on_which_a_daemon_preempts_a_pod_that_is_then_pe
         pending = cluster.list("pods", labels="app=web", fields="status.phase=Pending")
         answer = ask(cluster, [], "--explain", pending[0]["metadata"]["name"])
     assert ("board" in list_remedies(answer)) == is_advised
+
+
+@pytest.mark.slow
+def test_purchase_allows_for_a_single_pending_pod_that_takes_the_first_new_node():
+    assert check_random_question("fleet-node", "kubernetes", 13015)[0] == "yes"

@@ -54,7 +54,8 @@ def _iter_arrivals(cluster: ClusterCopy, applied: Sequence[Manifest], explained:
     has_movable_pods = bool(new_workloads) or not all(map(is_tied_to_node, pending))
     is_one_by_one = fills_nodes_one_by_one(cluster)
     has_daemon_race = has_daemons and has_movable_pods
-    if has_daemon_race or (is_one_by_one and (len(pending) > 1 or new_workloads)):
+    # Even a single pod takes the first node that arrives, and not the best, which decides the room for later pods.
+    if has_daemon_race or (is_one_by_one and (pending or new_workloads)):
         yield Timing(ArrivalOrder.PENDING_FIRST)
     if not is_one_by_one:
         return
