@@ -79,6 +79,7 @@ ALLOWED = {
     "kube32_sim/kubelet/runtime/local/manager.py": {"kube32_sim.apimachinery.clock.real.RealClock"},
     "kube32_sim/kubelet/runtime/local/process.py": {"call_later"},
     "kube32_sim/kubelet/runtime/local/isolated_network.py": {"asyncio.timeout"},
+    "kube32_sim/features/pacing/programs.py": {"kube32_sim.apimachinery.clock.real.RealClock"},
     "kube32_sim/features/pacing/quiet.py": {"kube32_sim.apimachinery.clock.real.RealClock"},
     "kube32_sim/features/clock/external_kubelets.py": {"kube32_sim.apimachinery.clock.real.RealClock"},
     "kube32_sim/apimachinery/clock/driver.py": {"kube32_sim.apimachinery.clock.real.RealClock"},
