@@ -13,7 +13,6 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
-from typing import cast
 
 import uvloop
 
@@ -149,7 +148,7 @@ def main() -> None:
     program = Path(os.environ.get("KUBE32_BIN", "")).absolute()
     if not program.is_file():
         parser.error("set KUBE32_BIN to the path of kube32's host simulator")
-    firmware = cast(FirmwareName, read_firmware(program))
+    firmware = read_firmware(program)
     network = PrivateNetwork()
     print(f"| Firmware {firmware} | kube32's host simulator | kube32-sim |\n| --- | --- | --- |")
     with run_control_plane(program, network, Setup(reconcile_interval=None)) as server:
