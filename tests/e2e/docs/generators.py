@@ -2,7 +2,6 @@
 
 import argparse
 import re
-import textwrap
 from collections.abc import Iterator
 from typing import Any
 
@@ -40,27 +39,36 @@ UNEXPANDED_FIELDS = {
     "status.pod",
     "status.object",
     "status.logs",
-    "status.causes[].about",
+    "status.causes",
+    "status.placements[].nodes",
+    "status.placements[].victims",
+    "status.workloads",
     "status.containers",
     "status.transcript",
 }
 TRANSFER_KINDS = {"Blob", "Snapshot"}
 """Kinds that only the simulator's own commands use, so the page omits their fields."""
+DESCRIBED_ELSEWHERE = {
+    "ClockAdvance": "Its `spec.duration` is required, and its `status` is that of a [Clock](#clock).",
+    "ContainerBehavior": "[Containers](containers.md#containerbehavior) shows each field.",
+}
 GUIDES = {
+    "serve": "server.md",
     "kubelet": "server.md#run-several-replicas",
+    "check-kubelet": "external-kubelet.md#check-the-script",
     "preview": "preview.md",
     "why": "why.md",
     "faults": "faults.md",
     "snapshot": "server.md#save-and-load-snapshots",
     "envtest": "kubernetes.md#replace-envtest",
 }
-"""The how-to guide of a command, which the page links to instead of repeating its examples."""
+"""The how-to guide of a command, which the page links to for examples."""
 ARGUMENT_COLUMNS = ("Argument", "Description")
 WARNING_TIMES = {
     When.NEVER: "No",
     When.IN_REQUEST: "Yes",
     When.ALWAYS: "Yes",
-    When.WITH_MODULE: "If the pod runs a module",
+    When.WITH_MODULE: "For a module",
     When.WITH_STRICT: "In strict mode",
 }
 
@@ -100,9 +108,6 @@ def _render_command(
         rows = [row for row in rows if row not in connection]
     if rows:
         yield markdown_table(ARGUMENT_COLUMNS, rows)
-    if not guide:
-        examples = str(parser.epilog).removeprefix("examples:\n") % {"prog": title}
-        yield f"```sh\n{textwrap.dedent(examples)}\n```\n"
 
 
 def _arguments(parser: argparse.ArgumentParser) -> Iterator[list[str]]:
@@ -124,18 +129,28 @@ def _arguments(parser: argparse.ArgumentParser) -> Iterator[list[str]]:
 
 
 def render_api_types() -> str:
+    parts = [TYPES_INTRO]
+    for kind, (description, rows) in describe_api_types().items():
+        parts.append(f"## {kind}\n\n{description}\n")
+        if kind in DESCRIBED_ELSEWHERE:
+            parts.append(f"{DESCRIBED_ELSEWHERE[kind]}\n")
+        elif kind not in TRANSFER_KINDS:
+            parts.append(markdown_table(("Field", "Type", "Description"), rows))
+    return "\n".join(parts)
+
+
+def describe_api_types() -> dict[str, tuple[str, list[list[str]]]]:
+    """Return the description of each of the simulator's kinds, and the table rows for its fields."""
     build_builtin_table()  # Some schemas are registered by the modules that define the table's types.
     schemas = {key: schema for key, schema in get_all_definitions().items() if key.startswith(PREFIX)}
-    parts = [TYPES_INTRO]
+    kinds = {}
     for key, schema in sorted(schemas.items()):
         if "x-kubernetes-group-version-kind" not in schema or key.endswith("List"):
             continue
         roots = [name for name in ("spec", "status") if name in schema["properties"]]
         rows = [row for name in roots for row in _fields(name, schema["properties"][name], schemas, set())]
-        parts.append(f"## {key.removeprefix(f'{PREFIX}.')}\n\n{schema['description']}\n")
-        if key.removeprefix(f"{PREFIX}.") not in TRANSFER_KINDS:
-            parts.append(markdown_table(("Field", "Type", "Description"), rows))
-    return "\n".join(parts)
+        kinds[key.removeprefix(f"{PREFIX}.")] = schema["description"], rows
+    return kinds
 
 
 def _fields(path: str, schema: dict[str, Any], schemas: dict[str, Any], seen: set[str]) -> Iterator[list[str]]:

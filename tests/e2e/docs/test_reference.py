@@ -18,9 +18,9 @@ from kube32_sim.options.admission import DEFAULT_PLUGINS, OPTIONAL_PLUGINS, UNSI
 from kube32_sim.scheduler.kubernetes.profiles import PLUGINS
 from kube32_sim.version import KUBERNETES_RELEASE
 from tests.conformance.compatibility import describe_score, list_compatibility_tables
-from tests.e2e.docs.generators import list_field_tables, render_api_types, render_commands
+from tests.e2e.docs.generators import describe_api_types, list_field_tables, render_api_types, render_commands
 from tests.e2e.docs.python_api import render_python_api
-from tests.support.documents import Page
+from tests.support.documents import Page, blocks
 
 BOARDS_PAGE = Page("docs/reference/boards.md")
 DIFFERENCES_PAGE = Page("docs/reference/differences.md")
@@ -161,3 +161,11 @@ def test_all_annotations_and_faults_are_documented() -> None:
     documented = re.findall(r"^\| `(sim\.kube32\.io/\S+)` \| (\w+) \|", text, re.M)
     assert documented == [(name, kind) for kind, names in KNOWN_ANNOTATIONS.items() for name in names]
     assert all(f"`{fault}`" in text for fault in NODE_FAULTS | POD_FAULTS)
+
+
+def test_example_of_a_behavior_shows_each_field() -> None:
+    [example] = (text for text in blocks(Page("docs/reference/containers.md").text, "yaml") if "flaky-etl" in text)
+    _, rows = describe_api_types()["ContainerBehavior"]
+    fields = {path.strip("`").rpartition(".")[2] for path, _, _ in rows}
+    assert len(fields) > 20
+    assert fields - set(re.findall(r"(\w+):", example)) == set()
