@@ -12,7 +12,7 @@ from math import inf
 from kube32_sim.apimachinery.group_resources import JOBS, LEASES, NODES, PODS
 from kube32_sim.apimachinery.meta import find_condition, get_name, get_nested, is_condition_true
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, MEMORY_FREE_ANNOTATION, is_node_ready
+from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, MEMORY_FREE_ANNOTATION, has_kube32_kubelet, is_node_ready
 from kube32_sim.apis.core.taints import NO_EXECUTE, UNREACHABLE
 from kube32_sim.features.faults.scenario import MAX_LATENCY, VERBS
 from kube32_sim.features.why.diagnosis import reports_first_container_ready
@@ -29,10 +29,11 @@ from kube32_sim.testing.kubelet_checks.node_memory import (
     ECHO_MEMORY,
     KIB,
     MIN_NODE_MEMORY,
+    NOMINAL_MEMORY_OF_EIGHT,
     choose_memory,
-    choose_memory_of_eight,
     describe_memory,
     has_psram,
+    holds_eight_modules,
     read_allocatable,
     read_free_memory,
     sum_eight_pods,
@@ -100,9 +101,8 @@ async def check_pods(bench: Bench) -> None:
     than one that the script has read, and the last comes alone, so that a list that is too long is noticed before the
     replacement.
     """
-    memory = choose_memory_of_eight(bench.idle_node, bench.firmware)
-    _skip_unless_eight_pods_fit(bench, memory)
-    await _try_ordinary_pods(bench, memory)
+    _skip_unless_eight_pods_fit(bench)
+    memory = await _try_ordinary_pods(bench)
     other = build_pod("twin", memory, namespace=OTHER_NAMESPACE)
     remedy = f"use the metadata.namespace of each pod, and GET /api/v1/pods, which has all namespaces: {RUN_PODS}"
     await _run_pods(bench, [(other, remedy)])
@@ -434,14 +434,18 @@ async def _run_job(bench: Bench) -> None:
 
 
 async def _does_job_keep_running(bench: Bench) -> bool:
-    """Expect the Job's pod to start. Return whether it then runs for a Lease's duration, which spans several syncs."""
+    """Expect the Job's pod to start. Return whether it is still running after a step's time.
+
+    For kube32's own kubelet, in which `echo` never ends, wait only for a Lease's duration, which spans several syncs.
+    """
 
     def is_running() -> bool:
         return bool(get_nested(bench.find_pod(), "status.phase") == "Running")
 
     if not await bench.expect("the Job's pod starts", lambda: is_running() or _is_job_complete(bench)):
         raise _explain_job(bench)
-    await bench.poll(lambda: not is_running(), min(bench.timeout, bench.lease_seconds))
+    seconds = min(bench.timeout, bench.lease_seconds) if has_kube32_kubelet(bench.node) else bench.timeout
+    await bench.poll(lambda: not is_running(), seconds)
     return is_running()
 
 
@@ -473,34 +477,43 @@ async def _run_pods(bench: Bench, pods: Sequence[tuple[JsonObject, str]]) -> Non
         await _expect_ready_pod(bench, remedy, get_name(pod), pod["metadata"]["namespace"])
 
 
-def _skip_unless_eight_pods_fit(bench: Bench, memory: int) -> None:
+def _skip_unless_eight_pods_fit(bench: Bench) -> None:
     """Skip the check if the firmware counts more for eight pods than the node has. A node below the minimum fails."""
-    needed = sum_eight_pods(memory, bench.firmware)
+    needed = sum_eight_pods(NOMINAL_MEMORY_OF_EIGHT, bench.firmware)
     if MIN_NODE_MEMORY <= read_allocatable(bench.idle_node) < needed:
         reason = f"eight pods take {needed // KIB}Ki under --firmware {bench.firmware.name}"
         raise CheckSkippedError(f"{describe_memory(bench.idle_node)}, but {reason}")
 
 
-async def _run_first_of_eight_pods(bench: Bench, name: str, memory: int) -> None:
-    """Run a pod. Skip the check if it crashes with less memory than the node's pods get in the other checks."""
-    is_reduced = memory < ECHO_MEMORY and choose_memory(bench.idle_node) == ECHO_MEMORY
-    await bench.api.create(build_pod(name, memory))
+async def _run_first_of_eight_pods(bench: Bench, name: str) -> int:
+    """Run a pod, and return the request with which it runs.
+
+    The smallest request comes first. A script may add any overhead to each pod, so its node's memory does not show that
+    eight larger pods would fit. Only a kubelet that really loads the module, which then crashes, gets larger ones.
+    """
+    can_grow = choose_memory(bench.idle_node) == ECHO_MEMORY
+    await bench.api.create(build_pod(name, NOMINAL_MEMORY_OF_EIGHT))
 
     def is_too_small() -> bool:
-        return is_reduced and _has_crashed(bench.find_pod(name))
+        return can_grow and _has_crashed(bench.find_pod(name))
 
     def has_result() -> bool:
         return _is_running_and_ready(bench.find_pod(name)) or is_too_small()
 
     if not await bench.expect("the pod is Running and Ready", has_result):
         raise _explain_pod(bench, bench.find_pod(name), RUN_PODS)
-    if is_too_small():
+    if not is_too_small():
+        return NOMINAL_MEMORY_OF_EIGHT
+    if not holds_eight_modules(bench.idle_node, bench.firmware):
         raise CheckSkippedError(f"{describe_memory(bench.idle_node)}, which cannot hold the modules of eight pods")
+    await _delete_and_expect_no_pod(bench, f"pod/{name}")
+    await _run_pod(bench, name=name)
+    return ECHO_MEMORY
 
 
-async def _try_ordinary_pods(bench: Bench, memory: int) -> None:
-    """Show that the script runs pods at all, and can read a list of two. Leave no pod behind."""
-    await _run_first_of_eight_pods(bench, "ordinary-1", memory)
+async def _try_ordinary_pods(bench: Bench) -> int:
+    """Show that the script runs pods at all, and can read a list of two. Leave no pod behind, and return their size."""
+    memory = await _run_first_of_eight_pods(bench, "ordinary-1")
     await _run_pods(bench, [(build_pod("ordinary-2", memory), READ_ALL_PODS)])
     for name in ("ordinary-1", "ordinary-2"):
         await bench.api.delete(f"pod/{name}", grace_period=0)
@@ -508,6 +521,7 @@ async def _try_ordinary_pods(bench: Bench, memory: int) -> None:
     remedy = f"{READ_ALL_PODS}; also carry on when a pod vanishes from it"
     await _run_pods(bench, [(build_pod("ordinary-3", memory), remedy)])
     await bench.api.delete("pod/ordinary-3", grace_period=0)
+    return memory
 
 
 async def _replace_pod(bench: Bench, name: str, memory: int) -> None:

@@ -17,12 +17,12 @@ from kube32_sim.options.firmware import FIRMWARES, Firmware
 
 KIB = 1024
 MIN_NODE_MEMORY = 32 * KIB
+NOMINAL_MEMORY_OF_EIGHT = 1 * KIB
 ECHO_MEMORY = ceil(max(each.modules["echo"].least_memory for each in FIRMWARES.values()) / KIB) * KIB
 """The request with which `echo` starts on every version of kube32."""
 
 _PSRAM_FREE_ANNOTATION = "kube32.io/psram-free"
 _NOMINAL_MEMORY = 4 * KIB
-_NOMINAL_MEMORY_OF_EIGHT = 1 * KIB
 _MAX_MEMORY_WITHOUT_PSRAM = 512 * KIB  # all the internal RAM of an ESP32
 _MAX_BOARD_MEMORY = 64 * KIB * KIB
 
@@ -71,12 +71,11 @@ def choose_memory(idle_node: JsonObject) -> int:
     return ECHO_MEMORY if has_room else _NOMINAL_MEMORY
 
 
-def choose_memory_of_eight(idle_node: JsonObject, firmware: Firmware) -> int:
-    """Return the request of each pod in the check that runs eight. Only PSRAM has room for so many modules."""
+def holds_eight_modules(idle_node: JsonObject, firmware: Firmware) -> bool:
+    """Return whether a node can really run eight copies of `echo`. On a board, only PSRAM has room for so many."""
     allocatable = read_allocatable(idle_node)
-    holds_modules = has_psram(idle_node) or allocatable > _MAX_MEMORY_WITHOUT_PSRAM
-    has_room = holds_modules and allocatable >= sum_eight_pods(ECHO_MEMORY, firmware)
-    return ECHO_MEMORY if has_room else _NOMINAL_MEMORY_OF_EIGHT
+    has_large_heap = has_psram(idle_node) or allocatable > _MAX_MEMORY_WITHOUT_PSRAM
+    return has_large_heap and allocatable >= sum_eight_pods(ECHO_MEMORY, firmware)
 
 
 def sum_eight_pods(memory: int, firmware: Firmware) -> int:

@@ -123,11 +123,11 @@ async def run_check(name, bench):
 class SteppedBench(Bench):
     """Takes turns between the flawed kubelet, which runs in this process, and a virtual clock."""
 
-    def __init__(self, cluster, flaw, *, memory=32):
+    def __init__(self, cluster, flaw, *, memory=32, timeout=6):
         self.kubelet = Kubelet(cluster.url, flaw)
         self.kubelet.memory = memory
         script = AsyncMock(exit_code=None, output=b"", start=lambda: asyncio.to_thread(self.kubelet.register))
-        super().__init__(cluster, script, timeout=6)
+        super().__init__(cluster, script, timeout=timeout)
 
     def sync_kubelet(self):
         try:
@@ -178,7 +178,7 @@ async def test_flaw_is_also_found_on_a_node_that_gets_larger_pods(flaw):
         ("job", 42, {"9Ki"}),
         ("pods", 32, {"1Ki", None}),
         ("pods", 512, {"1Ki", None}),
-        ("pods", 1024, {"9Ki", None}),
+        ("pods", 1024, {"1Ki", None}),
     ],
 )
 async def test_script_gets_only_echo_in_a_size_that_its_node_has_room_for(check, memory, requests):
@@ -189,6 +189,43 @@ async def test_script_gets_only_echo_in_a_size_that_its_node_has_room_for(check,
     containers = [call.args[1]["spec"]["containers"][0] for call in bench.kubelet.start.call_args_list]
     assert {each["image"] for each in containers} == {"wasm://embedded/echo"}
     assert {each["resources"].get("requests", {}).get("memory") for each in containers} == requests
+
+
+async def test_eight_pods_pass_on_a_script_with_psram_that_adds_its_own_overhead():
+    async with Engine(nodes=0, clock="virtual") as cluster:
+        bench = SteppedBench(cluster, "no-firmware", memory=128)
+        send = bench.kubelet.send
+
+        def send_with_free_memory(method, path, body=None, **options):
+            if method != "GET" and path.startswith("/api/v1/nodes"):
+                free = 128 - 18 * len(bench.kubelet.running)  # The eighth pod finds 2Ki.
+                resources = {"allocatable": {"memory": f"{max(0, free)}Ki"}, "capacity": {"esp32.io/psram": "8Mi"}}
+                body = body | {"status": body.get("status", {}) | resources}
+                body["metadata"] = body.get("metadata", {}) | {"annotations": {}}
+            return send(method, path, body, **options)
+
+        bench.kubelet.send = send_with_free_memory
+        await run_check("pods", bench)
+
+
+async def test_job_that_outlasts_the_lease_is_not_replaced_on_a_script():
+    async with Engine(nodes=0, clock="virtual") as cluster:
+        bench = SteppedBench(cluster, "never-succeeds", memory=80, timeout=30)
+        fail_starts(bench, "wasm://inline/true")
+        handle = bench.kubelet.handle
+        start_times = {}
+
+        def handle_and_end_after_25_seconds(event_type, pod):
+            name = pod["metadata"]["name"]
+            age = cluster.clock.now() - start_times.setdefault(name, cluster.clock.now())
+            if pod["status"]["phase"] == "Running" and age >= 25:  # Its Lease lasts 20 seconds.
+                path = f"/api/v1/namespaces/default/pods/{name}/status"
+                bench.kubelet.send("PATCH", path, {"status": {"phase": "Succeeded"}})
+            else:
+                handle(event_type, pod)
+
+        bench.kubelet.handle = handle_and_end_after_25_seconds
+        await run_check("job", bench)
 
 
 def fail_starts(bench, image):
