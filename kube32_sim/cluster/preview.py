@@ -117,6 +117,7 @@ class PreviewControlPlane:
         self._controllers = _ScopedControllerManager(
             scope,
             errors,
+            is_simulator=self._spec.is_simulator,
             options=self._options,
             scheduler=self.scheduler,
             table=registry.table,
@@ -261,8 +262,11 @@ class _FreezingRuntime(ContainerRuntime):
 class _ScopedControllerManager(ControllerManager):
     """A controller manager that works only within a `RunScope`."""
 
-    def __init__(self, scope: RunScope, errors: dict[str, dict[str, str]], **arguments: Any) -> None:
+    def __init__(
+        self, scope: RunScope, errors: dict[str, dict[str, str]], *, is_simulator: bool, **arguments: Any
+    ) -> None:
         self._scope = scope
+        self._is_simulator = is_simulator
         self._errors = errors
         super().__init__(**arguments)
 
@@ -272,6 +276,8 @@ class _ScopedControllerManager(ControllerManager):
                 continue
             if row.name == "horizontalpodautoscaling":
                 yield replace(row, create=_create_autoscaler)
+            elif row.name == "checkpoint" and not self._is_simulator:
+                yield replace(row, create=_create_checkpoint_of_real_cluster)
             else:
                 yield row
 
@@ -287,6 +293,12 @@ class _ScopedControllerManager(ControllerManager):
             errors=self._errors.setdefault(row.name, {}),
         )
         return runner
+
+
+def _create_checkpoint_of_real_cluster(context: ControllerContext) -> Controller:
+    from kube32_controllers.kube32.checkpoint import CheckpointController
+
+    return CheckpointController(context.scheduler.algorithm if context.scheduler else None, moves_real_pods=True)
 
 
 def _create_autoscaler(context: ControllerContext) -> Controller:

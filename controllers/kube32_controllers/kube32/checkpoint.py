@@ -40,12 +40,15 @@ class CheckpointController(Controller):
     """Saves and moves pods, and deletes old Checkpoints.
 
     `algorithm` selects the target node of a move. It is None if the scheduler is disabled, and moves then fail.
+    With `moves_real_pods`, the pods of kube32's own kubelet move too, as they do under kube32's own control plane. That
+    is right only in a preview's copy of such a cluster, where no kubelet asks for their memory.
     """
 
     watches = (CHECKPOINTS, PODS)
 
-    def __init__(self, algorithm: SchedulingAlgorithm | None) -> None:
+    def __init__(self, algorithm: SchedulingAlgorithm | None, *, moves_real_pods: bool = False) -> None:
         self._algorithm = algorithm
+        self._moves_real_pods = moves_real_pods
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         name = get_name(obj) if resource == CHECKPOINTS else get_annotations(obj).get(RESTORE_FROM)
@@ -90,7 +93,7 @@ class CheckpointController(Controller):
                 checkpoint, pod, f"the pod cannot be {spec['action'].lower()}d", now, blockers
             )
         source = pod["spec"]["nodeName"]
-        if has_kube32_kubelet(lister.get(NODES, "", source) or {}):
+        if self._needs_real_memory(source, lister):
             problem = f"node {source} has kube32's own kubelet, and the simulator cannot take the memory of its pods"
             return _build_failure_actions(checkpoint, pod, problem, now)
         facts = {"nodeName": source, "takenAt": format_rfc3339(now), "imageSha256": digest}
@@ -110,6 +113,9 @@ class CheckpointController(Controller):
             build_status_patch(CHECKPOINTS, checkpoint, phase="Moving"),
             _build_event(checkpoint, pod, "Moving", message),
         )
+
+    def _needs_real_memory(self, node: str, lister: Lister) -> bool:
+        return not self._moves_real_pods and has_kube32_kubelet(lister.get(NODES, "", node) or {})
 
     def _select_target(self, target: JsonObject, pod: JsonObject, lister: Lister) -> tuple[str, str]:
         """Choose the node to move a pod to. Return (node name, ""), or ("", reason) if no other node fits."""
@@ -142,7 +148,7 @@ class CheckpointController(Controller):
                 cache.forget(binding)
             scores, rejected = self._algorithm.evaluate(constraints, nodes)
         for name in list(scores):
-            if has_kube32_kubelet(lister.get(NODES, "", name) or {}):
+            if self._needs_real_memory(name, lister):
                 del scores[name]
                 rejected[name] = "kube32's own kubelet needs a pod's saved memory, which the simulator does not have"
         if not scores:

@@ -2,6 +2,7 @@
 
 import pytest
 
+from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.cluster.preview import PreviewControlPlane
 from kube32_sim.features.preview.cluster_copy.opening import open_copy
@@ -13,7 +14,15 @@ from kube32_sim.features.preview.scheduling.profiles import create_dry_run
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Kind
 from tests.integration.features.preview import exports
-from tests.integration.features.preview.helpers import board, create_placer, simulate, simulate_pods, to_manifests
+from tests.integration.features.preview.helpers import (
+    board,
+    create_placer,
+    quota,
+    simulate,
+    simulate_pods,
+    status_of,
+    to_manifests,
+)
 from tests.support import objects
 
 
@@ -216,3 +225,34 @@ def test_strict_preview_counts_the_runtime_on_a_real_board_once(preview_files, m
     echo = objects.container(image="wasm://embedded/echo", resources={"requests": {"memory": memory}})
     result = preview_files(existing, [objects.named_pod("p", containers=[echo])], "--strict")
     assert result.exit_code == exit_code
+
+
+ECHO = [objects.container(image="wasm://embedded/echo", resources={"requests": {"memory": "16Ki"}})]
+NO_NEW_PODS = quota(pods="0")  # A pod that moves keeps running, whereas one that is deleted gets no replacement.
+
+
+def real_board(name: str) -> JsonObject:
+    node = exports.updated(board(name), "status", nodeInfo={"containerRuntimeVersion": "wasm3://0.5.0"})
+    del node["metadata"]["resourceVersion"]
+    return {"apiVersion": "v1", "kind": "Node", **node}
+
+
+def test_drain_of_a_real_cluster_moves_a_pod(preview_files) -> None:
+    existing = [real_board("b0"), real_board("b1"), *exports.running("web", ["b0"], containers=ECHO), NO_NEW_PODS]
+    result = preview_files(existing, [], "--drain", "b0")
+    assert status_of(result)["drain"]["stranded"] == []
+
+
+def test_drain_of_a_simulator_deletes_the_pod_of_a_real_worker(run_cli) -> None:
+    with Cluster(nodes=0, clock="virtual") as cluster:
+        cluster.create(real_board("b0"))
+        cluster.create(exports.workload("web", containers=ECHO))
+        cluster.advance(2)
+        [name] = [pod["metadata"]["name"] for pod in cluster.list("pods")]
+        running = {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}
+        cluster.patch(f"pod/{name}", {"status": running}, subresource="status")
+        cluster.create(real_board("b1"))
+        cluster.create(NO_NEW_PODS)
+        cluster.advance(2)
+        result = run_cli("preview", "--server", cluster.url, "--drain", "b0", "-o", "json")
+    assert status_of(result)["drain"]["stranded"] == [f"default/{name}"]
