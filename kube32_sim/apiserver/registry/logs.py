@@ -153,7 +153,7 @@ def is_upload_due(registry: Registry, pod: JsonObject, container: str) -> bool:
     """
     node = get_node(registry, pod["spec"].get("nodeName", ""))
     state = _get_container_status(pod, container).get("state") or {}
-    has_run = "running" in state or "terminated" in state
+    has_run = "running" in state or ("terminated" in state and not _is_start_error(state))
     if not (has_run and has_kube32_kubelet(node) and is_node_ready(node)) or get_node_fault(node).silences_node:
         return False
     stored = registry.logs.get(pod, container)
@@ -264,7 +264,14 @@ def is_reported_as_never_started(pod: JsonObject, container: str) -> bool:
     status = _get_container_status(pod, container)
     if not status:
         return bool(pod["status"].get("phase") == "Failed")
-    return "waiting" in (status.get("state") or ()) and not (status.get("lastState") or status.get("restartCount"))
+    state = status.get("state") or {}
+    is_first_attempt = not (status.get("lastState") or status.get("restartCount"))
+    return is_first_attempt and ("waiting" in state or _is_start_error(state))
+
+
+def _is_start_error(state: JsonObject) -> bool:
+    """Return whether a container has ended without running, as it does if its module cannot be loaded."""
+    return bool((state.get("terminated") or {}).get("reason") == "StartError")
 
 
 def had_started(earlier: JsonObject, pod: JsonObject, options: LogOptions) -> bool:

@@ -7,6 +7,7 @@ from copy import deepcopy
 
 import pytest
 
+from kube32_sim.apiserver.registry import logs
 from kube32_sim.client import CHECKPOINTS, DEPLOYMENTS, DEVICES, ENDPOINT_SLICES, ENDPOINTS, NODES, PODS, SERVICES
 from kube32_sim.cluster.engine import Engine
 from kube32_sim.cluster.python_api.operations import ClusterOperations
@@ -287,6 +288,21 @@ async def test_kubelet_is_not_blamed_for_the_log_of_a_pod_without_an_image(clust
     await worker.run_pods()
     assert (await cluster.client.get(PODS, "default", "missing"))["status"]["reason"] == "ErrImagePull"
     assert (await api("GET", f"{POD_PATH}/missing/log")).header("Warning") == ""
+
+
+@only_latest
+async def test_no_log_is_expected_of_a_module_that_could_not_be_loaded(cluster, api, worker):
+    await worker.replay("join")
+    await worker.create_pods()
+    container = (await cluster.client.get(PODS, "default", "hello"))["spec"]["containers"][0]["name"]
+    state = {"terminated": {"exitCode": 128, "reason": "StartError"}}
+    status = {"phase": "Failed", "containerStatuses": [{"name": container, "state": state}]}
+    await send_as_board(cluster.port, "PATCH", f"{POD_PATH}/hello/status", {"status": status})
+
+    pod = await cluster.client.get(PODS, "default", "hello")
+    assert pod["status"]["phase"] == "Failed"
+    assert not logs.is_upload_due(cluster.registry, pod, container)
+    assert (await api("GET", f"{POD_PATH}/hello/log")).header("Warning") == ""
 
 
 @only_latest
