@@ -1,6 +1,7 @@
 """Decide whether the program of `start` is a Python script or another executable."""
 
 import ast
+import errno
 import re
 import shutil
 import warnings
@@ -43,13 +44,33 @@ def find_executable(name: str, root: Path, *, is_clock_shared: bool) -> Path | N
     return None if path is None or _is_script(path, is_clock_shared=is_clock_shared) else path
 
 
-def _is_script(path: Path, *, is_clock_shared: bool) -> bool:
+def explain_start_error(path: Path, error: OSError) -> str:
+    """Return why the system has refused to run a file, with a remedy if there is one."""
+    if isinstance(error, PermissionError):
+        return f"{error.strerror}; make it executable with `chmod +x`"
+    if isinstance(error, FileNotFoundError):
+        first_line = _read_head(path).partition(b"\n")[0]
+        if first_line.startswith(b"#!") and first_line.endswith(b"\r"):
+            return "its lines end with CRLF, so the interpreter that it names is not found; save it with LF"
+        return "the interpreter or loader that it names is missing"
+    if error.errno == errno.ENOEXEC:
+        return f"{error.strerror}; it must be built for this system, or be a script whose first two bytes are #!"
+    return str(error.strerror)
+
+
+def _read_head(path: Path) -> bytes:
     with path.open("rb") as file:
-        head = file.read(_HEAD_BYTES)
+        return file.read(_HEAD_BYTES)
+
+
+def _is_script(path: Path, *, is_clock_shared: bool) -> bool:
+    head = _read_head(path)
     if b"\0" in head or path.suffix.lower() in _BATCH_SUFFIXES:
         return False
-    if not head.startswith(b"#!") or _PYTHON_SHEBANG.match(head):
+    if _PYTHON_SHEBANG.match(head):
         return True
+    if not head.startswith(b"#!"):  # On the shared clock, a script with a syntax error must get its traceback.
+        return is_clock_shared or _is_valid_python(path)
     # A file for `uv run` or `micropython` is valid Python, but so is many a short one for a shell or for Node.js. Each
     # clock can run only one kind of program, so take it for that.
     return is_clock_shared and _is_valid_python(path)

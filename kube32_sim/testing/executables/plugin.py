@@ -30,7 +30,7 @@ def start_executable(
 ) -> RunningExecutable | None:
     """Start `source` unless it means a Python script, in which case the result is None."""
     from kube32_sim.apimachinery.util.usage_errors import UsageValueError
-    from kube32_sim.testing.executables.lookup import find_executable
+    from kube32_sim.testing.executables.lookup import explain_start_error, find_executable
     from kube32_sim.testing.executables.running import RunningExecutable
     from kube32_sim.testing.processes import parse_variables
 
@@ -40,18 +40,14 @@ def start_executable(
         return None
     if clock_mode not in ("ticking", "real"):
         raise UsageValueError(
-            f"cannot start {name} on the {clock_mode} clock, because a program that is not Python runs in real time; "
+            f"cannot start {name} on the {clock_mode} clock, because all but Python scripts run in real time; "
             'mark the test with @pytest.mark.kube32(clock="ticking")'
         )
     command = [str(word) for word in (path, *args)]
     try:
         program = RunningExecutable(config, command, env=parse_variables(env), check=check)
-    except PermissionError as error:
-        raise UsageValueError(f"cannot start {path}: {error.strerror}; make it executable with `chmod +x`") from None
-    except FileNotFoundError:
-        raise UsageValueError(f"cannot start {path}: the interpreter or loader that it names is missing") from None
     except OSError as error:
-        raise UsageValueError(f"cannot start {path}: {error.strerror}") from None
+        raise UsageValueError(f"cannot start {path}: {explain_start_error(path, error)}") from None
     config.stash.setdefault(_PROGRAMS, []).append(program)
     add_finalizer(config, partial(_stop_program, config, program))
     return program

@@ -102,14 +102,15 @@ def test_executable_on_another_clock_names_the_marker(kube32: Kube32, clock: str
 
 
 def test_shell_script_on_the_shared_clock_names_the_marker(kube32: Kube32, tmp_path: Path) -> None:
-    with pytest.raises(ValueError, match="not Python runs in real time"):
+    with pytest.raises(ValueError, match="all but Python scripts run in real time"):
         kube32.start(write_executable(tmp_path / "run.sh", b"#!/bin/sh\nexec sleep 1\n"))
 
 
 @ticking
-def test_python_script_still_needs_the_shared_clock(kube32: Kube32, tmp_path: Path) -> None:
+@pytest.mark.parametrize("content", [b"#!/usr/bin/python3.14\n", b"import time\n"])
+def test_python_script_still_needs_the_shared_clock(kube32: Kube32, tmp_path: Path, content: bytes) -> None:
     with pytest.raises(ValueError, match=r"start\(\) needs the shared clock"):
-        kube32.start(write_executable(tmp_path / "run", b"#!/usr/bin/python3.14\n"))
+        kube32.start(write_executable(tmp_path / "run", content))
 
 
 @ticking
@@ -125,7 +126,10 @@ def test_missing_program_is_refused(kube32: Kube32) -> None:
     [
         (b"\x7fELF\0", 0o644, "make it executable with `chmod \\+x`"),
         (b"\x7fELF\0", 0o755, "Exec format error"),
-        (b"#!/bin/sh\r\nexit 0\r\n", 0o755, "the interpreter or loader that it names is missing"),
+        (b"#!/no/such/shell\nexit 0\n", 0o755, "the interpreter or loader that it names is missing"),
+        (b"#!/bin/sh\r\nexit 0\r\n", 0o755, "its lines end with CRLF"),
+        (b"exit 0\n", 0o755, "a script whose first two bytes are #!"),
+        (b"\xef\xbb\xbf#!/bin/sh\nexit 0\n", 0o755, "a script whose first two bytes are #!"),
     ],
 )
 def test_file_that_cannot_run_is_refused(kube32: Kube32, tmp_path: Path, content: bytes, mode: int, cause: str) -> None:
