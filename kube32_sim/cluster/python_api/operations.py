@@ -727,7 +727,9 @@ class ClusterOperations:
         options = LogOptions(container or get_default_container(pod), previous)
         registry = self.engine.registry
         request = WriteRequest(find_type(registry.table, "pods"), namespace, pod["metadata"]["name"])
-        await poll_real_time(lambda: not logs.is_upload_due(registry, pod, options.container), LOG_UPLOAD_SECONDS)
+        # Only a script that copies that kubelet's Node can share the clock, which this wait would move.
+        if self.engine.options.clock != "shared":
+            await poll_real_time(lambda: not logs.is_upload_due(registry, pod, options.container), LOG_UPLOAD_SECONDS)
         try:
             contents = logs.read(registry, request, options)
         except logs.ContainerWaitingError as error:

@@ -136,3 +136,17 @@ def test_file_that_cannot_run_is_refused(kube32: Kube32, tmp_path: Path, content
     write_executable(tmp_path / "run", content).chmod(mode)
     with pytest.raises(ValueError, match=cause):
         kube32.start(tmp_path / "run")
+
+
+def test_logs_does_not_move_the_shared_clock_for_a_script_that_reports_a_wasm_runtime(kube32: Kube32) -> None:
+    ready = [{"type": "Ready", "status": "True"}]
+    status = {"conditions": ready, "nodeInfo": {"containerRuntimeVersion": "wasm3://0.5.0"}}
+    kube32.create({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "desk"}, "status": status})
+    spec = {"nodeName": "desk", "containers": [{"name": "main", "image": "wasm://embedded/echo"}]}
+    kube32.create({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "echo"}, "spec": spec})
+    running = {"phase": "Running", "containerStatuses": [{"name": "main", "state": {"running": {}}}]}
+    kube32.patch("pod/echo", {"status": running}, subresource="status")
+
+    start = kube32.now
+    assert kube32.logs("echo") == ""
+    assert (kube32.now - start).total_seconds() < 5
