@@ -152,7 +152,10 @@ def is_upload_due(registry: Registry, pod: JsonObject, container: str) -> bool:
     It sends a status first, and the log in a later request. It adds a line of its own at each start and each end.
     """
     node = get_node(registry, pod["spec"].get("nodeName", ""))
-    state = _get_container_status(pod, container).get("state") or {}
+    status = _get_container_status(pod, container)
+    state = status.get("state") or {}
+    if "waiting" in state:  # During a back-off, the log is that of the attempt that has just ended.
+        state = status.get("lastState") or {}
     has_run = "running" in state or ("terminated" in state and not _is_start_error(state))
     if not (has_run and has_kube32_kubelet(node) and is_node_ready(node)) or get_node_fault(node).silences_node:
         return False

@@ -290,18 +290,27 @@ async def test_kubelet_is_not_blamed_for_the_log_of_a_pod_without_an_image(clust
     assert (await api("GET", f"{POD_PATH}/missing/log")).header("Warning") == ""
 
 
-@only_latest
-async def test_no_log_is_expected_of_a_module_that_could_not_be_loaded(cluster, api, worker):
+async def is_upload_due_after_report(cluster, worker, phase, **states):
     await worker.replay("join")
     await worker.create_pods()
     container = (await cluster.client.get(PODS, "default", "hello"))["spec"]["containers"][0]["name"]
-    state = {"terminated": {"exitCode": 128, "reason": "StartError"}}
-    status = {"phase": "Failed", "containerStatuses": [{"name": container, "state": state}]}
-    await send_as_board(cluster.port, "PATCH", f"{POD_PATH}/hello/status", {"status": status})
+    status = {"phase": phase, "containerStatuses": [{"name": container, **states}]}
+    response = await send_as_board(cluster.port, "PATCH", f"{POD_PATH}/hello/status", {"status": status})
+    assert response.status == 200
+    return logs.is_upload_due(cluster.registry, response.json(), container)
 
-    pod = await cluster.client.get(PODS, "default", "hello")
-    assert pod["status"]["phase"] == "Failed"
-    assert not logs.is_upload_due(cluster.registry, pod, container)
+
+@only_latest
+async def test_log_is_expected_of_a_module_that_has_crashed_and_waits_for_its_restart(cluster, worker):
+    waiting = {"waiting": {"reason": "CrashLoopBackOff"}}
+    crashed = {"terminated": {"exitCode": 134, "reason": "Error"}}
+    assert await is_upload_due_after_report(cluster, worker, "Running", state=waiting, lastState=crashed)
+
+
+@only_latest
+async def test_no_log_is_expected_of_a_module_that_could_not_be_loaded(cluster, api, worker):
+    state = {"terminated": {"exitCode": 128, "reason": "StartError"}}
+    assert not await is_upload_due_after_report(cluster, worker, "Failed", state=state)
     assert (await api("GET", f"{POD_PATH}/hello/log")).header("Warning") == ""
 
 
