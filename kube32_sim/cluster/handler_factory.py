@@ -90,6 +90,7 @@ def build_handlers(
         health_error=lambda: state.store.health_error,
         liveness_error=lambda: state.store.connection_error,
         has_crashed=lambda: state.clock.crashes.has_crashed,
+        kube32_release=profile.firmware.release,
     )
     fault_middleware = FaultMiddleware(simulation.faults, registry.store)
     # Refusals have a log of their own, so that a flood of warnings cannot hide them.

@@ -8,7 +8,6 @@ class BoardApi:
     """The abilities that kube32's API has gained over time. The first versions have none of them.
 
     Attributes:
-        reports_release: `/version` has the firmware's version in `kube32Version`.
         has_budgets: It serves PodDisruptionBudgets, and evictions obey them.
         has_quotas: It serves and enforces ResourceQuotas and LimitRanges.
         has_rbac: It serves ServiceAccounts, their tokens, Roles, RoleBindings and SelfSubjectReviews.
@@ -30,7 +29,6 @@ class BoardApi:
         has_display_functions: A module can import the host functions that 0.1.0 lacks, most of which draw.
     """
 
-    reports_release: bool = False
     has_budgets: bool = False
     has_quotas: bool = False
     has_rbac: bool = False
@@ -53,7 +51,6 @@ class BoardApi:
 
 
 RELEASE_0_2_API = BoardApi(
-    reports_release=True,
     has_budgets=True,
     has_quotas=True,
     has_rbac=True,

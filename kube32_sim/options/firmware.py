@@ -22,6 +22,7 @@ class Firmware:
     Attributes:
         name: The value of `--firmware`.
         version: The version that simulated boards report until they are updated.
+        release: The `kube32Version` in `/version`, or None if there is none.
         traits: What its control plane has.
         scheduling: What its scheduler considers.
         api: What its API server offers.
@@ -41,6 +42,7 @@ class Firmware:
     version: str
     modules: EmbeddedModules
     default_memory: int
+    release: str | None = None
     traits: Traits = KUBE32_TRAITS
     scheduling: SchedulingRules = BASELINE_SCHEDULING
     api: BoardApi = field(default_factory=BoardApi)
@@ -59,6 +61,7 @@ BASELINE = Firmware("baseline", version="0.0.0", modules=BASELINE_MODULES, defau
 RELEASE_0_1 = Firmware(
     "0.1",
     version="0.1.0",
+    release="0.1.0",
     modules=RELEASE_0_1_MODULES,
     default_memory=64 * 1024,
     max_pods=64,
@@ -73,6 +76,7 @@ RELEASE_0_2 = replace(
     RELEASE_0_1,
     name="0.2",
     version="0.2.0",
+    release="0.2.0",
     board=BOARDS_0_2,
     api=RELEASE_0_2_API,
     scheduling=RELEASE_0_2_SCHEDULING,

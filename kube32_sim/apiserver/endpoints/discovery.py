@@ -19,8 +19,8 @@ from kube32_sim.version import GIT_VERSION, KUBERNETES_MINOR
 READ_VERBS = ("get", "list", "watch")
 
 
-def build_version_info() -> JsonObject:
-    """Build the response to `GET /version`."""
+def build_version_info(kube32_release: str | None = None) -> JsonObject:
+    """Build the response to `GET /version`. Clients can tell from `kube32Version` which release's rules apply."""
     machine = platform.machine().lower()  # Windows reports "AMD64" or "ARM64".
     machine = {"x86_64": "amd64", "aarch64": "arm64"}.get(machine, machine)
     return {
@@ -37,6 +37,7 @@ def build_version_info() -> JsonObject:
         "goVersion": f"python{platform.python_version()}",
         "compiler": "gc",
         "platform": f"{platform.system().lower()}/{machine}",
+        **({"kube32Version": kube32_release} if kube32_release else {}),
     }
 
 

@@ -59,6 +59,7 @@ class NonResourceHandler:
         health_error: Returns the store's error, or an empty string if it is healthy.
         liveness_error: Replaces `health_error` for `/livez`, which must ignore problems such as a full disk.
         has_crashed: Returns whether a background task has crashed.
+        kube32_release: The release of kube32 that `/version` names, if any.
     """
 
     def __init__(
@@ -72,6 +73,7 @@ class NonResourceHandler:
         *,
         liveness_error: Callable[[], str] = _report_no_error,
         has_crashed: Callable[[], bool] | None = None,
+        kube32_release: str | None = None,
     ) -> None:
         self.discovery = discovery.DiscoveryHandler(table, read_only=computed)
         self._table = table
@@ -81,6 +83,7 @@ class NonResourceHandler:
         self._health_error = health_error
         self._liveness_error = liveness_error
         self._has_crashed = has_crashed
+        self._kube32_release = kube32_release
 
     def handle(self, info: RequestInfo, query: Query, accept: str, if_none_match: str) -> NonResourceResponse | None:
         """Return the response to a GET, or None if the path is unknown."""
@@ -90,7 +93,8 @@ class NonResourceHandler:
             return self._openapi_handler.handle(info, query, accept, if_none_match)
         if info.kind == "version":
             negotiation.check_route_accept(accept, negotiation.JSON)
-            return NonResourceResponse(orjson.dumps(discovery.build_version_info(), option=orjson.OPT_INDENT_2))
+            version = discovery.build_version_info(self._kube32_release)
+            return NonResourceResponse(orjson.dumps(version, option=orjson.OPT_INDENT_2))
         if info.kind == "index":
             return NonResourceResponse(
                 orjson.dumps(discovery.build_root_paths(self._table, _NON_RESOURCE_PATHS), option=orjson.OPT_INDENT_2)

@@ -68,12 +68,10 @@ def _iter_served_types(table: ResourceTable, api: ServedApi) -> Iterator[Resourc
 
 
 def _build_version(firmware: Firmware) -> JsonObject:
-    info = {name: value for name, value in build_version_info().items() if not name.endswith(("Major", "Minor"))}
+    usual = build_version_info(firmware.release)
+    info = {name: value for name, value in usual.items() if not name.endswith(("Major", "Minor"))}
     minor = KUBE32_VERSION.split(".")[1]
-    info |= {"minor": minor, "gitVersion": KUBE32_VERSION, "goVersion": "", "platform": "freertos/xtensa"}
-    if firmware.api.reports_release:
-        info["kube32Version"] = firmware.version
-    return info
+    return info | {"minor": minor, "gitVersion": KUBE32_VERSION, "goVersion": "", "platform": "freertos/xtensa"}
 
 
 def _build_patch_operation(entry: ResourceType) -> JsonObject:
