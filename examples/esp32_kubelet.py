@@ -39,6 +39,7 @@ class Kubelet:
     def __init__(self, server, name):
         self.server, self.name = server, name
         self.is_registered = False
+        self.server_subtracts_pods = False
         self.epoch = int.from_bytes(os.urandom(6), "big")  # identifies this boot in log uploads
         self.sequence = 0
         self.running = {}  # usage by pod UID
@@ -75,8 +76,18 @@ class Kubelet:
         """Return the bytes that the running pods use."""
         return sum(pod["containers"][0]["memory_bytes"] for pod in self.running.values())
 
+    def free_memory(self):
+        """Return the bytes that the running pods leave free."""
+        return max(0, MEMORY - self.used_memory())
+
+    def allocatable_memory(self):
+        """Return the bytes to offer to the scheduler, so that each pod is subtracted exactly once."""
+        return MEMORY if self.server_subtracts_pods else self.free_memory()
+
     def register(self):
         """Create the Node, or refresh it if it survived a reboot."""
+        # Since its first release, kube32 names its version, and its scheduler subtracts a node's pods.
+        self.server_subtracts_pods = "kube32Version" in self.send("GET", "/version")
         labels = {
             "kubernetes.io/hostname": self.name,
             "kubernetes.io/arch": "xtensa",
@@ -88,7 +99,7 @@ class Kubelet:
             "addresses": [{"type": "InternalIP", "address": ADDRESS}],
             "nodeInfo": {"kubeletVersion": "v1.33.0-kube32"},
             "capacity": {"cpu": "2", "memory": str(MEMORY)},
-            "allocatable": {"cpu": "2", "memory": str(max(0, MEMORY - self.used_memory()))},
+            "allocatable": {"cpu": "2", "memory": str(self.allocatable_memory())},
         }
         node = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": self.name, "labels": labels}, "status": status}
         if self.send("POST", "/api/v1/nodes", node, tolerate=[409]) is None:
@@ -102,10 +113,11 @@ class Kubelet:
         lease = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": self.name}, "spec": spec}
         self.send("PUT", f"/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/{self.name}", lease)
         pods = list(self.running.values())
-        used = self.used_memory()
         ready = {"type": "Ready", "status": "True", "reason": "KubeletReady"}
-        status = {"conditions": [ready], "allocatable": {"memory": str(max(0, MEMORY - used))}}
+        status = {"conditions": [ready], "allocatable": {"memory": str(self.allocatable_memory())}}
         annotations = {f"kube32.io/firmware-{key}": value for key, value in self.firmware.items()}
+        if self.server_subtracts_pods:
+            annotations["kube32.io/memory-free"] = str(self.free_memory())
         report = {"metadata": {"annotations": annotations}, "status": status}
         node = self.send("PATCH", f"/api/v1/nodes/{self.name}", report, tolerate=[404])
         if node is None:
@@ -115,7 +127,7 @@ class Kubelet:
         self.firmware["state"] = "Confirmed"  # The image has reached the server, so it works.
         if self.firmware["failed"] != self.target:
             self.firmware["failed"] = None  # A later rollout may try that image again.
-        usage = {"cpu_nanocores": 50_000_000 * (len(pods) + 1), "memory_bytes": used}
+        usage = {"cpu_nanocores": 50_000_000 * (len(pods) + 1), "memory_bytes": self.used_memory()}
         sample = {"node": self.name, "window_ms": 5000, "usage": usage, "pods": pods}
         self.send("POST", f"/apis/metrics.k8s.io/v1beta1/nodes/{self.name}", sample)
 
@@ -186,7 +198,8 @@ class Kubelet:
         self.send("PATCH", f"{path}/status", {"status": status}, tolerate=[404])
         print(f"started pod {pod['namespace']}/{pod['name']}", flush=True)
         usage = {"name": name, "cpu_nanocores": 50_000_000, "memory_bytes": requested_memory(container)}
-        return {**pod, "containers": [usage]}
+        # An autoscaler uses a reading only if these match the pod. This board reports no restarts.
+        return {**pod, "uid": metadata["uid"], "restartCount": 0, "containers": [usage]}
 
     def get_exit_code(self, pod):
         """Return None while a pod's program runs, and then 0 if it has succeeded or another number if it has failed.

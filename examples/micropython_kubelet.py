@@ -89,6 +89,7 @@ class Kubelet:
         self.token = token
         self.address = address
         self.is_registered = False
+        self.server_subtracts_pods = False
         self.epoch = int.from_bytes(os.urandom(3), "big")  # identifies this boot in log uploads
         self.sequence = 0
         self.running = {}  # bytes of memory by pod UID
@@ -115,14 +116,20 @@ class Kubelet:
             raise OSError(f"{method} {path}: {status} {answer.decode()}")
         return json.loads(answer) if method == "GET" else status
 
-    def free_resources(self):
-        """Return what the running pods leave free."""
-        return {"cpu": "1", "memory": str(max(0, MEMORY - sum(self.running.values())))}
+    def free_memory(self):
+        """Return the bytes that the running pods leave free."""
+        return max(0, MEMORY - sum(self.running.values()))
+
+    def allocatable(self):
+        """Return what to offer to the scheduler, so that each pod is subtracted exactly once."""
+        return {"cpu": "1", "memory": str(MEMORY if self.server_subtracts_pods else self.free_memory())}
 
     def register(self):
         """Create the Node, or refresh it if it exists."""
+        # Since its first release, kube32 names its version, and its scheduler subtracts a node's pods.
+        self.server_subtracts_pods = "kube32Version" in self.send("GET", "/version")
         labels = {"kubernetes.io/hostname": self.name, "kubernetes.io/arch": "xtensa", "kube32.io/board": "micropython"}
-        status = {"capacity": {"cpu": "1", "memory": str(MEMORY)}, "allocatable": self.free_resources()}
+        status = {"capacity": {"cpu": "1", "memory": str(MEMORY)}, "allocatable": self.allocatable()}
         node = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": self.name, "labels": labels}, "status": status}
         if self.send("POST", "/api/v1/nodes", node, tolerate=[409]) == 409:
             self.send("PATCH", f"/api/v1/nodes/{self.name}", node)
@@ -133,8 +140,10 @@ class Kubelet:
         # A board does not know the time, so leave out renewTime, which the server then fills in.
         lease = {"metadata": {"name": self.name}, "spec": {"holderIdentity": self.name, "leaseDurationSeconds": 15}}
         self.send("PUT", f"{LEASES}/{self.name}", lease)
-        status = {"conditions": [{"type": "Ready", "status": "True"}], "allocatable": self.free_resources()}
-        if self.send("PATCH", f"/api/v1/nodes/{self.name}", {"status": status}, tolerate=[404]) == 404:
+        report = {"status": {"conditions": [{"type": "Ready", "status": "True"}], "allocatable": self.allocatable()}}
+        if self.server_subtracts_pods:
+            report["metadata"] = {"annotations": {"kube32.io/memory-free": str(self.free_memory())}}
+        if self.send("PATCH", f"/api/v1/nodes/{self.name}", report, tolerate=[404]) == 404:
             self.is_registered = False
             raise OSError(f"404: the server does not know node {self.name}")
 

@@ -11,7 +11,7 @@ from contextlib import suppress
 
 import aiohttp
 
-MEMORY_KI = 384
+MEMORY_KI = 256
 POD_MEMORY_KI = 16  # Every pod takes this much here. ../esp32_kubelet.py reads what it requests.
 INTERVAL = 5  # seconds; a third of the Lease's duration
 MAX_SILENCE = 7  # seconds after which a heartbeat no longer waits for the end of a sync
@@ -28,6 +28,7 @@ class Board:
         self.name = name
         self.address = address
         self.is_registered = False
+        self.server_subtracts_pods = False
         self.last_heartbeat = time.monotonic()
 
     async def send(self, method, path, body=None, tolerate=()):
@@ -40,6 +41,8 @@ class Board:
 
     async def register(self):
         """Create the Node, or refresh it if it survived a reboot."""
+        # Since its first release, kube32 names its version, and its scheduler subtracts a node's pods.
+        self.server_subtracts_pods = "kube32Version" in await self.send("GET", "/version")
         labels = {"kubernetes.io/hostname": self.name, "kube32.io/board": "aiohttp"}
         node = {"metadata": {"name": self.name, "labels": labels}, "status": {"capacity": {"memory": f"{MEMORY_KI}Ki"}}}
         if await self.send("POST", "/api/v1/nodes", node, tolerate=[409]) is None:
@@ -51,8 +54,11 @@ class Board:
         lease = {"metadata": {"name": self.name}, "spec": {"leaseDurationSeconds": 15}}
         await self.send("PUT", f"{LEASES}/{self.name}", lease)
         free = max(0, MEMORY_KI - POD_MEMORY_KI * running_pods)
-        status = {"conditions": READY, "allocatable": {"memory": f"{free}Ki"}}
-        if await self.send("PATCH", f"/api/v1/nodes/{self.name}", {"status": status}, tolerate=[404]) is None:
+        allocatable = MEMORY_KI if self.server_subtracts_pods else free
+        report = {"status": {"conditions": READY, "allocatable": {"memory": f"{allocatable}Ki"}}}
+        if self.server_subtracts_pods:
+            report["metadata"] = {"annotations": {"kube32.io/memory-free": f"{free}Ki"}}
+        if await self.send("PATCH", f"/api/v1/nodes/{self.name}", report, tolerate=[404]) is None:
             self.is_registered = False
             raise aiohttp.ClientError(f"404: the server does not know node {self.name}")
 
