@@ -13,7 +13,7 @@ from kube32_sim.client.manifests import Manifest, read_manifests
 from kube32_sim.client.references import DEFAULT_NAMESPACE
 from kube32_sim.features.preview.scheduling.profiles import choose_preview_profile, detect_profile, find_strict_conflict
 from kube32_sim.features.preview.source.reading import add_board_types, assume_pod_limits, read_cluster, read_file
-from kube32_sim.features.preview.source.release import Detection, detect_firmware
+from kube32_sim.features.preview.source.release import NEWEST_FIRMWARE, Detection, detect_firmware
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Kind
 from kube32_sim.options import OptionError, ServeOptions, get_firmware
@@ -95,6 +95,7 @@ def _choose_firmware(profile: ProfileChoice, state: ClusterState, detection: Det
     name = detection.firmware.name
     print_stderr(f"Using --firmware {name} because {detection.reason}")
     state.warnings.add(Kind.NEWER_RELEASE, detection.newer_release or (), known=name)
+    state.warnings.add(Kind.UNKNOWN_RELEASE, detection.unknown_versions, used=name, newest=NEWEST_FIRMWARE.name)
     return name
 
 

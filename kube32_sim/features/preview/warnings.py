@@ -296,6 +296,12 @@ class Kind(Enum):
         "a newer release of kube32",
         "the cluster runs kube32 {objects}, but the newest rules that kube32-sim has are those of {known}",
     )
+    UNKNOWN_RELEASE = Definition(
+        Severity.UNCERTAIN,
+        "an unknown version of kube32",
+        "the boards report a version that kube32-sim does not know ({objects}), so it uses the rules of {used}; "
+        "if that is a later release, pass --firmware {newest}",
+    )
     NO_BOARDS = Definition(
         Severity.UNCERTAIN,
         "nodes that are not boards",

@@ -15,11 +15,19 @@ _MAJOR_AND_MINOR = re.compile(r"v?(\d{1,9})\.(\d{1,9})(?!\d)")
 
 
 class Detection(NamedTuple):
-    """The firmware that comes closest to a cluster's. `newer_release` is the cluster's, if no firmware imitates it."""
+    """The firmware that comes closest to a cluster's.
+
+    Attributes:
+        firmware: That firmware.
+        reason: The evidence for it.
+        newer_release: The server's release, if no firmware imitates it.
+        unknown_versions: What the deciding boards report, if that is either a newer release or a user's own build.
+    """
 
     firmware: Firmware
     reason: str
     newer_release: str | None = None
+    unknown_versions: tuple[str, ...] = ()
 
 
 def _parse_release(version: str) -> tuple[int, int]:
@@ -29,6 +37,7 @@ def _parse_release(version: str) -> tuple[int, int]:
 
 
 _RELEASES = {_parse_release(item.version): item for item in FIRMWARES.values() if item is not BASELINE}
+NEWEST_FIRMWARE = _RELEASES[max(_RELEASES)]
 
 
 def detect_firmware(state: ClusterState) -> Detection | None:
@@ -40,7 +49,8 @@ def detect_firmware(state: ClusterState) -> Detection | None:
     else:
         detection = None  # A simulated board reports any version that a rollout has given it.
     if detection is None and (node := next(filter(list_constant_resources, state.nodes), None)):
-        return Detection(RELEASE_0_1, f"node {get_name(node)} has the annotation {MEMORY_FREE_ANNOTATION}")
+        reason = f"node {get_name(node)} has the annotation {MEMORY_FREE_ANNOTATION}"
+        return Detection(RELEASE_0_1, reason, unknown_versions=_list_unknown_versions(state))
     return detection
 
 
@@ -57,7 +67,7 @@ def _detect_from_server(version: str) -> Detection | None:
     release = _parse_release(version)
     reason = f"the server runs kube32 {version}"
     if release > max(_RELEASES):
-        return Detection(_RELEASES[max(_RELEASES)], reason, newer_release=version)
+        return Detection(NEWEST_FIRMWARE, reason, newer_release=version)
     return Detection(_RELEASES[release], reason) if release in _RELEASES else None
 
 
@@ -67,13 +77,25 @@ def _detect_from_nodes(state: ClusterState) -> Detection | None:
     Without one, follow the oldest board, because users upgrade the workers first. An unknown version shows nothing,
     since a user's own build can have any.
     """
-    boards = list(filter(_get_version, state.nodes))
-    deciding = [node for node in boards if CONTROL_PLANE_LABEL in get_labels(node)] or boards
-    released = [node for node in deciding if _get_release(node) in _RELEASES]
+    released = [node for node in state.nodes if _get_release(node) in _RELEASES]
     if not released:
         return None
-    oldest = min(released, key=_get_release)
-    return Detection(_RELEASES[_get_release(oldest)], f"node {get_name(oldest)} runs kube32 {_get_version(oldest)}")
+    oldest = min(_select_deciding(released), key=_get_release)
+    reason = f"node {get_name(oldest)} runs kube32 {_get_version(oldest)}"
+    return Detection(_RELEASES[_get_release(oldest)], reason, unknown_versions=_list_unknown_versions(state))
+
+
+def _list_unknown_versions(state: ClusterState) -> tuple[str, ...]:
+    """Return the versions of the deciding boards, if all of them are past the newest known release."""
+    deciding = _select_deciding(list(filter(_get_version, state.nodes)))
+    if state.server_profile or any(_get_release(node) <= max(_RELEASES) for node in deciding):
+        return ()
+    return tuple(sorted(set(map(_get_version, deciding))))
+
+
+def _select_deciding(boards: list[JsonObject]) -> list[JsonObject]:
+    """Return the control planes among the boards, or else all of them."""
+    return [node for node in boards if CONTROL_PLANE_LABEL in get_labels(node)] or boards
 
 
 def _get_version(node: JsonObject) -> str:

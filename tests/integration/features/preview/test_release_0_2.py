@@ -61,12 +61,26 @@ def preview_app(tmp_path, run_cli):
         ([board("a", "0.1.0"), board("b", labels={CONTROL_PLANE: ""})], "0.2 because node b runs kube32 0.2.0"),
         ([board("a"), board("b", "0.1.0", labels={CONTROL_PLANE: ""})], "0.1 because node b runs kube32 0.1.0"),
         ([board("a", "v2.0.0"), board("b")], "0.2 because node b runs kube32 0.2.0"),
+        ([board("a", "v2.0.0", labels={CONTROL_PLANE: ""}), board("b")], "0.2 because node b runs kube32 0.2.0"),
         ([board("a", "v2.0.0")], "0.1 because node a has the annotation kube32.io/memory-free"),
         ([board("a", "0.20.0")], "0.1 because node a has the annotation kube32.io/memory-free"),
     ],
 )
 def test_release_of_a_file_is_that_of_its_control_plane_or_oldest_board(passing_preview, nodes, choice):
     assert f"Using --firmware {choice}\n" in passing_preview(nodes, [workload()])
+
+
+@pytest.mark.parametrize(
+    ("nodes", "used"),
+    [([board("a", "0.3.0")], "0.1"), ([board("a", "0.3.0", labels={CONTROL_PLANE: ""}), board("b")], "0.2")],
+)
+def test_file_of_a_newer_release_gets_a_warning(passing_preview, nodes, used):
+    assert f"does not know (0.3.0), so it uses the rules of {used}; " in passing_preview(nodes, [workload()])
+
+
+def test_workers_that_are_newer_than_their_control_plane_get_no_warning(passing_preview):
+    nodes = [board("a", "0.3.0"), board("b", labels={CONTROL_PLANE: ""})]
+    assert "does not know" not in passing_preview(nodes, [workload()])
 
 
 @pytest.mark.parametrize(
