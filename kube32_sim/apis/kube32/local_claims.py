@@ -8,6 +8,7 @@ from kube32_sim.apimachinery.types import JsonObject
 STORAGE_MEDIUM = "kube32.io/storage-medium"  # on a Node: `FLASH` or `CARD`
 FLASH = "flash"
 CARD = "sd"
+DEFAULT_CLASS = "kube32-local"
 CARD_CLASS = "kube32-sd"  # the storage class of a claim that must be on a card
 
 # The scheduler copies these facts about a claim to its pods, because a board's kubelet cannot read claims.

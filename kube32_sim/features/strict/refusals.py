@@ -6,6 +6,7 @@ This applies to a firmware that `refuses_unsupported_fields`. The facts are from
 The rules see an object as its author wrote it: decoded, but neither defaulted nor validated.
 """
 
+import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
@@ -29,6 +30,7 @@ from kube32_sim.apimachinery.leniency import SD_SOURCE, has_unknown_suffix
 from kube32_sim.apimachinery.meta import get_nested, list_or_empty
 from kube32_sim.apimachinery.quantity import NANO, is_quantity, parse_amount, parse_nanos
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
+from kube32_sim.apis.kube32.local_claims import CARD_CLASS, DEFAULT_CLASS
 from kube32_sim.apis.kube32.peripherals import PERIPHERALS, PSRAM, find_counted_resource, list_spellings
 from kube32_sim.apiserver.admission.plugins.pod_security import POD_TEMPLATE_PATHS
 from kube32_sim.features.strict.fields import DEVICE_DOMAIN, find_unrequested_hardware, resolve_alias
@@ -47,7 +49,8 @@ ROLE_BINDINGS = ("rbac.authorization.k8s.io", "rolebindings")
 MAX_CLAIM_NAME_LENGTH = 32
 
 _PROBES = ("startupProbe", "readinessProbe", "livenessProbe")
-_STORAGE_CLASSES = ("kube32-local", "kube32-sd")
+_PROBE_PATH = re.compile(r"/[^\x00-\x20\x7f]{0,1023}")
+_STORAGE_CLASSES = (DEFAULT_CLASS, CARD_CLASS)
 _UNIT_NUMBERS = {
     "esp32.io/gpio-input-": range(64),  # must precede its own prefix
     "esp32.io/gpio-": range(64),
@@ -238,6 +241,10 @@ _PROBE = (
     Refusal(
         _other_than("httpGet.host|httpHeaders"),
         "kube32 sends a probe only to the pod, without headers; remove the field",
+    ),
+    Refusal(
+        _where("httpGet.path", lambda path: path and not _PROBE_PATH.fullmatch(str(path))),
+        "kube32 sends a probe's path as it is; begin it with /, encode its spaces, and use at most 1024 characters",
     ),
     Refusal(
         _other_than("terminationGracePeriodSeconds"), "kube32 has no grace period for a single probe; remove the field"

@@ -139,6 +139,8 @@ def build_chain(resource_type: ResourceInfo, verb: str, subresource: str, config
     mutators = _keep_enabled(_MUTATORS.get(group_resource, {}), config)
     if config.sets_overhead and group_resource == PODS:
         mutators.append(wasm_overhead.mutate)  # The default stack depends on the memory that LimitRanger may have set.
+    if config.binds_local_claims and group_resource == CLAIMS:
+        mutators.append(storage.set_local_storage_class)
     return PluginChain(
         verb,
         config,

@@ -22,7 +22,7 @@ class AdmissionConfig:
         counts_board_hardware: A quota counts a named pin or bus as one of its kind, and a LimitRange takes a pod's
             PSRAM from its request or its limit, and otherwise as 0.
         prefers_nodes: The scheduler honors `kube32.io/prefer-nodes`, so that annotation needs no warning.
-        binds_local_claims: The scheduler binds claims, so they need no warning.
+        binds_local_claims: The scheduler binds claims, so they get the default class of kube32, and no warning.
         embedded_modules: The firmware's own modules, whose overhead the server knows.
         require_namespace: Reject new objects whose namespace does not exist.
         resolve_classes: Apply a pod's PriorityClass and RuntimeClass, and require them to exist.

@@ -13,6 +13,7 @@ from kube32_sim.apis.default_classes import (
     find_default_class,
     get_storage_class,
 )
+from kube32_sim.apis.kube32 import local_claims
 from kube32_sim.apiserver.admission.plugins.config import AdmissionConfig
 from kube32_sim.apiserver.admission.plugins.errors import build_forbidden_error
 
@@ -46,6 +47,13 @@ def set_default_storage_class(
     name = find_default_class(context.cluster.list(STORAGE_CLASSES), DEFAULT_STORAGE_CLASS_KEYS)
     if name is not None:
         obj["spec"]["storageClassName"] = name
+
+
+def set_local_storage_class(
+    verb: str, obj: JsonObject, old: JsonObject | None, context: WriteContext, config: AdmissionConfig
+) -> None:
+    """Set kube32's default class, which has no StorageClass object, on every write of a claim without a class."""
+    obj["spec"].setdefault("storageClassName", local_claims.DEFAULT_CLASS)
 
 
 def set_default_ingress_class(

@@ -45,6 +45,25 @@ async def test_refused_field_gets_one_warning_when_it_is_added(api):
     assert scaled.header("Warning") == ""
 
 
+@pytest.mark.parametrize(("path", "code"), [("healthz", 422), ("/a b", 422), ("/a%20b?c=d", 201), ("", 201)])
+async def test_path_of_a_probe_must_be_absolute_and_encoded(api, path, code):
+    probe = {"readinessProbe": {"httpGet": {"port": 80, "path": path}}}
+    assert (await api("POST", PODS, wasm_pod(container=probe))).status == code
+
+
+@pytest.mark.parametrize("cluster", [False, True], indirect=True)
+async def test_claim_without_a_class_counts_against_the_quota_of_the_default_class(api, cluster):
+    core = "/api/v1/namespaces/default"
+    hard = {"kube32-local.storageclass.storage.k8s.io/persistentvolumeclaims": "1"}
+    await api("POST", f"{core}/resourcequotas", {"metadata": {"name": "flash"}, "spec": {"hard": hard}})
+    await cluster.advance(1)
+    spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "8Ki"}}}
+    first = await api("POST", f"{core}/persistentvolumeclaims", {"metadata": {"name": "a"}, "spec": spec})
+    assert first.json()["spec"]["storageClassName"] == "kube32-local"
+    second = await api("POST", f"{core}/persistentvolumeclaims", {"metadata": {"name": "b"}, "spec": spec})
+    assert second.status == 403
+
+
 async def test_patch_that_adds_a_refused_field_is_refused(api):
     await api("POST", f"{APPS}/deployments", web("Deployment"))
     response = await api.merge_patch(f"{APPS}/deployments/web", web("Deployment", TCP_PROBE))
