@@ -42,6 +42,8 @@ MAX_CARD_IMAGE_BYTES = 256 << 10
 MAX_CARD_IMAGE_BYTES_WITH_PSRAM = 2 << 20
 
 _NEEDS_PSRAM = "the module has an entry point, which runs only on a board with PSRAM"
+# The images that a scheduler looks up in a node's list of modules. The groups are the name and the digest.
+EMBEDDED_REFERENCE = re.compile(r"(?:wasm://)?embedded/([^:@]+)[^@]*(?:@(.*))?", re.DOTALL)
 _CARD_REFERENCE = re.compile(r"(?:wasm://)?sd/([\w-][\w.-]{0,47})(?::([\w-][\w.-]{0,23}))?", re.ASCII)
 
 

@@ -154,6 +154,9 @@ class PodWarningHook(KindHook):
         if not image.startswith("wasm://") or WASM_SHA256 in get_annotations(pod):
             return ""
         error = modules.explain_missing_module(image, source, self._firmware.modules)
+        scheduler_checks_modules = self._scheduler == KUBE32.name and self._firmware.scheduling.honors_constraints
+        if scheduler_checks_modules and modules.EMBEDDED_REFERENCE.fullmatch(image) and not pod["spec"].get("nodeName"):
+            return f"this pod stays Pending until a node has its module: {error}"
         return f"a board fails this pod with {self._describe_failure('ErrImagePull', error)}"
 
     def _find_start_error(self, pod: JsonObject, source: modules.ModuleSource, write: Write) -> str:

@@ -1,6 +1,5 @@
 """Convert Nodes and Pods to records that have kube32's amounts, and the constraints that upstream's plugins read."""
 
-import re
 from collections.abc import Mapping
 from dataclasses import dataclass, fields, replace
 from functools import lru_cache, partial
@@ -15,6 +14,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import kube32
 from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.apis.kube32.local_claims import STORAGE_MEDIUM, find_mounted_claim
+from kube32_sim.apis.kube32.modules import EMBEDDED_REFERENCE
 from kube32_sim.kestrel.models import Request
 from kube32_sim.options import Firmware
 from kube32_sim.scheduler.cache import PodInfo, PodRequirements, ResourceModel
@@ -25,7 +25,6 @@ from kube32_sim.scheduler.kubernetes.constraints import PodTerm, SpreadConstrain
 from kube32_sim.scheduler.kubernetes.profiles import DEFAULT_SCHEDULER
 
 PREFER_NODES = "kube32.io/prefer-nodes"
-_EMBEDDED = re.compile(r"(?:wasm://)?embedded/([^:@]+)[^@]*(?:@(.*))?", re.DOTALL)
 # Requirements that every pod, or every namespace, meets. No label has an empty key.
 _ANY_POD = Requirement("", "!", ())
 _ANY_NAMESPACE = Requirement("kubernetes.io/metadata.name", "exists", ())
@@ -75,7 +74,7 @@ def _get_fields(record: Any) -> dict[str, Any]:
 
 
 def _parse_module(image: str) -> Module | None:
-    match = _EMBEDDED.fullmatch(image)
+    match = EMBEDDED_REFERENCE.fullmatch(image)
     return Module(match[1], match[2] or "") if match else None
 
 

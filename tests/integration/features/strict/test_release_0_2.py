@@ -5,7 +5,7 @@ import pytest
 from kube32_sim import ApiError, Cluster
 from kube32_sim.cluster.engine import Engine
 from tests.support import objects
-from tests.support.kube32_api import wasm_pod
+from tests.support.kube32_api import WORKER, wasm_pod
 
 PODS = "/api/v1/namespaces/default/pods"
 APPS = "/apis/apps/v1/namespaces/default"
@@ -62,6 +62,19 @@ async def test_claim_without_a_class_counts_against_the_quota_of_the_default_cla
     assert first.json()["spec"]["storageClassName"] == "kube32-local"
     second = await api("POST", f"{core}/persistentvolumeclaims", {"metadata": {"name": "b"}, "spec": spec})
     assert second.status == 403
+
+
+@pytest.mark.parametrize(
+    ("image", "spec", "warning"),
+    [
+        ("wasm://embedded/absent", {}, "this pod stays Pending"),
+        ("wasm://embedded/absent", {"nodeName": WORKER}, "a board fails this pod with ErrImagePull"),
+        ("wasm://absent", {}, "a board fails this pod with ErrImagePull"),
+    ],
+)
+async def test_warning_about_a_missing_module_says_whether_the_pod_reaches_a_board(api, image, spec, warning):
+    response = await api("POST", PODS, wasm_pod(container={"image": image}, spec=spec))
+    assert warning in response.header("Warning")
 
 
 async def test_patch_that_adds_a_refused_field_is_refused(api):
