@@ -5,9 +5,10 @@ import re
 import tomllib
 from collections.abc import Mapping
 
+from kube32_sim.apimachinery.group_resources import CLAIMS
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apis.unreconciled_kinds import UNRECONCILED_KINDS, get_creation_warnings
-from kube32_sim.cluster.profile import resolve_profile
+from kube32_sim.cluster.registry_factory import build_admission_config
 from kube32_sim.options import ServeOptions
 from tests.conformance.evaluation import KNOWN_GAPS, Score, scores
 from tests.conformance.reconciled_kinds import STORED_ONLY, Key
@@ -55,13 +56,23 @@ def group_resources(facts: Mapping[Key, str]) -> list[list[str]]:
     return [[", ".join(names), fact] for fact, names in kinds.items()]
 
 
+def is_implemented(key: Key, options: ServeOptions) -> bool:
+    config = build_admission_config(options)
+    is_local_claim = key == CLAIMS and config.binds_local_claims
+    return is_local_claim or not get_creation_warnings(key, {"metadata": {}}, config.controllers)
+
+
+def describe_implementations(key: Key) -> str:
+    if not is_implemented(key, ServeOptions(profile="kubernetes")):
+        return "Neither profile"
+    if is_implemented(key, ServeOptions(firmware="0.2")):
+        return "`kubernetes`, and `--firmware 0.2`, which gives no warning"
+    return "`kubernetes` only"
+
+
 def list_compatibility_tables() -> dict[tuple[str, str], list[list[str]]]:
     """Return the rows of each table, by its header."""
-    controllers = resolve_profile(ServeOptions(profile="kubernetes")).controllers
-    implemented_by = {
-        key: "Neither profile" if get_creation_warnings(key, {"metadata": {}}, controllers) else "`kubernetes` only"
-        for key in UNRECONCILED_KINDS
-    }
+    implemented_by = {key: describe_implementations(key) for key in UNRECONCILED_KINDS}
     return {
         ("Resource", "Implemented by"): group_resources(implemented_by),
         ("Resource", "Limitation"): group_resources(STORED_ONLY),
