@@ -122,7 +122,9 @@ function placement({ pod, namespace, owner, node, result, score, message, note, 
   const plugins = Object.keys(nodes.find((entry) => entry.plugins)?.plugins ?? {});
   const about = [owner, Number.isInteger(score) && `score ${score}`, evicts, message, note].filter(Boolean).join(", ");
   const body = h("tbody", {});
-  const ordered = nodes.toSorted((a, b) => Number(b.feasible ?? false) - Number(a.feasible ?? false));
+  /** @param {Sim.NodeResult} entry */
+  const rank = (entry) => Number(entry.feasible ?? false) + Number(entry.name === node);
+  const ordered = nodes.toSorted((a, b) => rank(b) - rank(a));
   /** @param {Sim.NodeResult[]} results */
   const show = (results) => body.append(...results.map((entry) => nodeRow(entry, plugins, tied)));
   show(ordered.slice(0, MAX_NODES));

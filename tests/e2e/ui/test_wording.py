@@ -44,6 +44,14 @@ def test_preview_shows_whole_results_on_a_phone(page: Browser, profile: str) -> 
     assert not page.run(IS_CUT_OFF, ".placement")
 
 
+def test_preview_lists_the_chosen_node_first(page: Browser) -> None:
+    page.type("#manifest", json.dumps(with_kind("Pod", pod("a"))))
+    page.click("#preview-form button")
+    wait_for_text(page, ".placement summary", "a → linux-0")
+    page.click(".placement summary")
+    assert page.text(".placement tbody th") == "linux-0"
+
+
 def test_why_shows_a_colored_log_as_the_logs_tab_does(page: Browser, api: Http) -> None:
     log = "\x1b[0;31m10%\r99% C:\\rules\x1b[0m"
     annotations = {"sim.kube32.io/run-seconds": "1", "sim.kube32.io/exit-code": "3", "sim.kube32.io/log": log}
@@ -83,9 +91,19 @@ def test_namespace_called_all_leads_back_to_all_namespaces(page: Browser) -> Non
     wait_for_text(page, "#no-namespace", "Clear the field to see all namespaces.")
 
 
-@pytest.mark.parametrize("query", ["", "view=map"])
-def test_menus_share_a_line_with_the_filter_at_1024_pixels(browser: Browser, ui_server: Server, query: str) -> None:
+@pytest.mark.parametrize(("query", "ids"), [("", ["filter", "only", "view"]), ("view=map", ["only", "view", "color"])])
+def test_no_menu_has_a_line_to_itself_at_1024_pixels(
+    browser: Browser, ui_server: Server, query: str, ids: list[str]
+) -> None:
     resize(browser, 1024)
     open_page(browser, ui_server.url, query=query)
-    tops = browser.run("return ['filter', 'only', 'view'].map((id) => document.getElementById(id).offsetTop)")
+    tops = browser.run("return arguments[0].map((id) => document.getElementById(id).offsetTop)", ids)
     assert max(tops) - min(tops) < 10
+
+
+def test_tabs_and_namespace_field_fit_on_a_line_at_320_pixels(browser: Browser, ui_server: Server) -> None:
+    resize(browser, 320, mobile=True)
+    open_page(browser, ui_server.url, query="selected=node/linux-0")
+    tops = browser.run("return [...document.querySelectorAll('#tabs button')].map((tab) => tab.offsetTop)")
+    assert len(set(tops)) == 1
+    assert not browser.run(IS_CUT_OFF, ".cluster")
