@@ -11,7 +11,7 @@ import orjson
 from aiohttp import web
 
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes
-from kube32_sim.apimachinery.group_resources import ENDPOINT_SLICES, NODES, PODS
+from kube32_sim.apimachinery.group_resources import DEPLOYMENTS, ENDPOINT_SLICES, NODES, PODS
 from kube32_sim.apimachinery.meta import find_condition, get_annotations, get_controller_of
 from kube32_sim.apimachinery.paths import Endpoint, RequestTarget
 from kube32_sim.apimachinery.quantity import parse_amount
@@ -26,9 +26,11 @@ from kube32_sim.apis.core.node_state import (
     reports_free_resources,
 )
 from kube32_sim.apis.core.pod.state import get_default_container, is_pending_or_waiting, is_sidecar
+from kube32_sim.apis.kube32.peripherals import PSRAM
 from kube32_sim.apis.sim import GROUP
 from kube32_sim.apiserver.endpoints.formats import VersioningCodec
 from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext
+from kube32_sim.apiserver.registry import rbac
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.features.why import objects, services, verdicts
 from kube32_sim.features.why.journal_index import RESOURCE_BY_KIND
@@ -39,6 +41,7 @@ from kube32_sim.scheduler.kubernetes.requests import compute_pod_requests, parse
 from kube32_sim.storage.objects import HeartbeatRevision, StoredObject
 
 _POLLED_RESOURCES = {ENDPOINT_SLICES, *(RESOURCE_BY_KIND[kind] for kind in objects.KINDS if kind != "Node")}
+_COUNTED_RESOURCES = {*_POLLED_RESOURCES, *rbac.ROLES, *rbac.BINDINGS}
 
 type _SummaryEncoder = Callable[[StoredObject], bytes | None]
 
@@ -90,11 +93,13 @@ def _build_polled_encoder(registry: Registry, context: RequestContext) -> _Summa
         return registry.authorizer.decide(context.user, attributes).allowed
 
     def encode(stored: StoredObject) -> bytes | None:
-        if kind == "Clock":  # The page asks for it every second, and loads its lists only if this count has changed.
-            resources = _POLLED_RESOURCES.intersection(store.list_group_resources())
+        if kind == "Clock":
+            # The page asks for it every second, and loads its lists and the user's rules only if this count changes.
+            resources = _COUNTED_RESOURCES.intersection(store.list_group_resources())
             return orjson.dumps({"changes": sum(store.get_changes(resource).position for resource in resources)})
         # A Deployment stands for its ReplicaSets, of which it keeps ten. No selector can tell them from orphaned ones.
-        if kind == "ReplicaSet" and context.info.verb == "list" and stored.summarize(_has_deployment):
+        is_beside_deployments = kind == "ReplicaSet" and context.info.verb == "list" and may_list(DEPLOYMENTS)
+        if is_beside_deployments and stored.summarize(_has_deployment):
             return None
         summary: JsonObject = {"verdict": judge.judge(kind, stored)}
         if kind in objects.WORKLOAD_KINDS and context.info.verb == "get":
@@ -139,15 +144,21 @@ def _summarize_node(node: JsonObject, firmware: Firmware) -> JsonObject:
     allocatable = parse_amounts(status.get("allocatable") or status.get("capacity") or {})
     capacity = allocatable | parse_amounts(status.get("capacity") or {})
     board = read_node(node)
-    reported = allocatable | index_amounts_by_name(board.allocatable)
+    offered = index_amounts_by_name(board.allocatable)
+    reported = allocatable | offered
     constant = set(MEMORY_RESOURCES if firmware.has_constant_memory else list_constant_resources(node))
     if MEMORY_FREE_ANNOTATION in get_annotations(node):
         reported["memory"] = parse_amount(get_annotations(node)[MEMORY_FREE_ANNOTATION])
         constant.discard("memory")
+    capacity |= index_amounts_by_name(board.capacity)
+    # A board whose heap is its PSRAM reports that pool under both names, and its free memory counts both requests.
+    is_one_pool = all(amounts.get("memory") == amounts.get(PSRAM) for amounts in (capacity, offered))
+    if is_one_pool and "memory" not in constant:
+        del capacity[PSRAM]
     return {
         "isUnreachable": is_out_of_reach(node),
         "isBoard": reports_free_resources(node),
-        "capacity": _omit_zeros(capacity | index_amounts_by_name(board.capacity)),
+        "capacity": _omit_zeros(capacity),
         "reported": _omit_zeros(reported),
         "constant": sorted(constant),
         "isSimulated": has_simulated_kubelet(node),
@@ -163,7 +174,15 @@ def _summarize_firmware(node: JsonObject) -> JsonObject | None:
         return None
     target, failed = annotations.get(kube32.FIRMWARE_TARGET), annotations.get(kube32.FIRMWARE_FAILED)
     progress = find_condition(node, kube32.FIRMWARE_CONDITION)
-    summary = {"version": version or running[:12], "image": running, "state": "", "step": "", "message": ""}
+    if version == "unknown":  # A board says this of every image without a version, so only the digest tells them apart.
+        version = ""
+    summary = {
+        "version": version or running[:12] or "unknown",
+        "image": running,
+        "state": "",
+        "step": "",
+        "message": "",
+    }
     if progress.get("status") == "True":
         return summary | {"state": "updating", "step": progress.get("reason"), "message": progress.get("message")}
     # A script may take part in a rollout with the annotations alone, and a board that is off has not begun yet.

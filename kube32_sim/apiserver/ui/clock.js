@@ -4,14 +4,13 @@
 import { showError } from "./alerts.js";
 import { explainError, isDenied } from "./api.js";
 import { $, restoreFocus, setText } from "./dom.js";
-import { simulatorResource } from "./kinds.js";
-import { may } from "./permissions.js";
+import { CLOCKS } from "./kinds.js";
+import { may, reloadPermissions } from "./permissions.js";
 import { Poller } from "./poller.js";
 import { formatDuration, formatTime } from "./quantities.js";
 
 /** @typedef {{duration: string, startTime: number, controller: AbortController}} Advance */
 
-const CLOCKS = simulatorResource("clocks");
 const PATH = `${CLOCKS.api}/clocks/cluster`;
 const PROFILE_LABEL = "sim.kube32.io/profile";
 const FIRMWARE_LABEL = "sim.kube32.io/firmware";
@@ -63,14 +62,17 @@ export class Clock {
   async load(signal) {
     /** @type {Sim.Clock | null} */
     let clock = null;
+    const isStillDenied = !this.isReadable && !may("get", CLOCKS, { name: "cluster" });
     try {
-      clock = await this.api.find(PATH, { query: { simSummary: true }, signal });
+      if (!isStillDenied) clock = await this.api.find(PATH, { query: { simSummary: true }, signal });
     } catch (error) {
       if (!isDenied(error)) throw error;
     }
     this.isReadable = Boolean(clock);
+    const hasNewCount = clock?.summary.changes !== this.changes;
+    if (hasNewCount) reloadPermissions();
     // A user who may not read the count has to assume that it has changed.
-    if (!clock || clock.summary.changes !== this.changes) this.onChanges();
+    if (hasNewCount || !clock) this.onChanges();
     this.changes = clock?.summary.changes;
     const { [PROFILE_LABEL]: profile = "–", [FIRMWARE_LABEL]: firmware } = clock?.metadata.labels ?? {};
     setText($("server-profile"), firmware ? `${profile} ${firmware}` : profile);

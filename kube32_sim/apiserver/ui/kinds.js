@@ -21,6 +21,8 @@ export const KINDS = {
 };
 
 export const EVENTS = { api: "api/v1", plural: "events", namespaced: true };
+export const ENDPOINT_SLICES = { api: "apis/discovery.k8s.io/v1", plural: "endpointslices", namespaced: true };
+export const CLOCKS = simulatorResource("clocks");
 
 /** @param {string} plural */
 export function simulatorResource(plural) {

@@ -2,7 +2,7 @@
 
 /** @import { Clock } from "./clock.js" */
 /** @import { State } from "./state.js" */
-import { $ } from "./dom.js";
+import { $, findTarget } from "./dom.js";
 import { NodeProblems } from "./node-problems.js";
 
 const NARROW = matchMedia("(max-width: 60rem)"); // as in the style sheets
@@ -22,7 +22,7 @@ export class Layout {
       onChange();
     });
     // A total filters the nodes, which are out of sight below the panels.
-    $("totals").addEventListener("click", () => NARROW.matches && $("nodes").scrollIntoView());
+    $("totals").addEventListener("click", (event) => NARROW.matches && findTarget(event, "a[href]") && $("nodes").scrollIntoView());
   }
 
   /** Move the panels instead of setting their `order`, so that the keyboard and screen readers follow the same order. */

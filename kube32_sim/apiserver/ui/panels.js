@@ -129,9 +129,9 @@ function total(name, synced, text, alarm, only) {
   setText(element, synced ? text : "–");
   set(link, "data-alarm", String(synced && alarm));
   set(link, "aria-current", String(active));
-  set(link, "data-only", target);
+  set(link, "data-only", synced ? target : null); // There is nothing to show to a user who may not list them.
   drawHref(link);
-  set(link, "title", `Show ${$("only").querySelector(`[value="${target}"]`)?.textContent.toLowerCase()}`);
+  set(link, "title", synced ? `Show ${$("only").querySelector(`[value="${target}"]`)?.textContent.toLowerCase()}` : null);
 }
 
 /**

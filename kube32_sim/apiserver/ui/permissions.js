@@ -4,14 +4,14 @@
 /** @import { Api } from "./api.js" */
 /** @import { Ref, Resource } from "./kinds.js" */
 import { isRefusal } from "./api.js";
-import { EVENTS, KINDS, groupOf, simulatorResource } from "./kinds.js";
+import { CLOCKS, ENDPOINT_SLICES, EVENTS, KINDS, groupOf, simulatorResource } from "./kinds.js";
 import { Poller } from "./poller.js";
 
 /** @typedef {"status" | "events" | "logs" | "yaml" | "why"} Tab */
 
 const CLUSTER = "*"; // No namespace has this name, so its rules are those that hold everywhere.
-const RESTRICTED_INTERVAL_MS = 10_000;
-const UNRESTRICTED_INTERVAL_MS = 120_000;
+const POLL_INTERVAL_MS = 120_000; // The Clock reports changes to roles and bindings, which trigger an earlier poll.
+const INTERVAL_WITHOUT_CLOCK_MS = 10_000;
 
 /** @type {Map<string, Kube.Rule[] | null>} The rules of each namespace that the page has asked about. Null is unknown. */
 const rulesByScope = new Map([[CLUSTER, null]]);
@@ -25,11 +25,11 @@ let poller;
  */
 export function followPermissions(api, onChange) {
   if (api.namespace) rulesByScope.set(api.namespace, null);
+  let isRestricted = false;
   const created = new Poller("permissions", async (signal) => {
     // The rules of system:masters need not be written down anywhere.
     const everything = { resourceAttributes: { verb: "*", group: "*", resource: "*" } };
-    const isRestricted = (await review(api, "SelfSubjectAccessReview", everything, signal))?.allowed === false;
-    created.intervalMs = isRestricted ? RESTRICTED_INTERVAL_MS : UNRESTRICTED_INTERVAL_MS;
+    isRestricted ||= (await review(api, "SelfSubjectAccessReview", everything, signal))?.allowed === false;
     // This loop also reaches the namespaces about which `onChange` asks.
     for (const [namespace, before] of rulesByScope) {
       const status = isRestricted ? await review(api, "SelfSubjectRulesReview", { namespace }, signal) : null;
@@ -37,9 +37,14 @@ export function followPermissions(api, onChange) {
       rulesByScope.set(namespace, rules);
       if (JSON.stringify(rules) !== JSON.stringify(before)) onChange();
     }
-  }, UNRESTRICTED_INTERVAL_MS);
+    created.intervalMs = may("get", CLOCKS, { name: "cluster" }) ? POLL_INTERVAL_MS : INTERVAL_WITHOUT_CLOCK_MS;
+  }, POLL_INTERVAL_MS);
   poller = created;
   return created;
+}
+
+export function reloadPermissions() {
+  poller?.invalidate();
 }
 
 /**
@@ -93,7 +98,7 @@ function covers(granted, spellings) {
 function findRules(scope) {
   if (!rulesByScope.has(scope)) {
     rulesByScope.set(scope, null);
-    poller?.invalidate();
+    reloadPermissions();
   }
   return rulesByScope.get(scope);
 }
@@ -110,6 +115,7 @@ export function mayOpen(ref, tab) {
   if (tab === "why") return may("create", simulatorResource("explanations"));
   if (tab !== "logs") return true;
   if (kind === "Pod") return may("get", KINDS.Pod, { ...ref, subresource: "log" });
+  if (kind === "Service" && !may("list", ENDPOINT_SLICES, { namespace })) return false; // Only those name its pods.
   return kind !== "FirmwareRollout" && may("list", KINDS.Pod, { namespace }) && may("get", KINDS.Pod, { namespace, subresource: "log" });
 }
 

@@ -7,7 +7,7 @@ import { isDenied } from "./api.js";
 import { $, h, indexBy, setText, set, sync } from "./dom.js";
 import { KINDS, compareNames, displayName, formatRef } from "./kinds.js";
 import { objectLink, setLinkTab } from "./location.js";
-import { describeDenial } from "./permissions.js";
+import { describeDenial, may } from "./permissions.js";
 import { Places } from "./places.js";
 import { Poller } from "./poller.js";
 import { RovingFocus } from "./roving.js";
@@ -75,6 +75,8 @@ export class PolledList {
    */
   async load(kind, signal) {
     const { api, options: { group } } = this;
+    const isStillDenied = this.lists.get(kind)?.outcome === "denied" && !may("list", KINDS[kind], { namespace: api.namespace });
+    if (isStillDenied) return;
     try {
       const served = !group || (await api.servesGroup(group, signal));
       // The server sends the ReplicaSets of Deployments without content, and they must not use up the limit.

@@ -8,9 +8,11 @@ import { h, indexBy } from "./dom.js";
 import { FaultButtons } from "./faults.js";
 import { describeUpdate } from "./health.js";
 import { drawHeartbeat } from "./heartbeats.js";
+import { ENDPOINT_SLICES } from "./kinds.js";
 import { objectLink } from "./location.js";
 import { formatLabels, podRecord } from "./objects.js";
 import { findDeviceService, listOwners } from "./owners.js";
+import { describeDenial } from "./permissions.js";
 import { formatTime } from "./quantities.js";
 import { applyControls } from "./terminal.js";
 import { drawBars, drawPods } from "./widgets.js";
@@ -240,7 +242,8 @@ function rolloutFacts({ spec = {}, status = {} }) {
  * @param {Kube.Service} service
  * @param {State} state
  */
-function endpointTable({ metadata: { namespace }, spec = {}, summary: { endpoints = [] } }, state) {
+function endpointTable({ metadata: { namespace }, spec = {}, summary: { endpoints } }, state) {
+  if (!endpoints) return [h("h3", {}, "Endpoints"), h("p", { class: "hint" }, describeDenial([ENDPOINT_SLICES], namespace ?? ""))];
   /** @param {Sim.Endpoint} endpoint */
   const isUnreachable = ({ node }) => state.nodes.get(node ?? "")?.unreachable;
   /** @param {Sim.Endpoint} endpoint */

@@ -3,10 +3,12 @@
 /** @import { Api } from "./api.js" */
 /** @import { Resource } from "./kinds.js" */
 import { createApiError, hasCode, isDenied } from "./api.js";
+import { may } from "./permissions.js";
 import { Poller } from "./poller.js";
 
 const PAGE_SIZE = 500;
 const POLL_INTERVAL_MS = 2000;
+const UNWATCHABLE_INTERVAL_MS = 5000; // Such a user polls all the time, and not only while another window is open.
 const POLL_PAUSE_FACTOR = 5; // a large list waits this many times as long as it took
 // The server ends each watch after a short time, so that a connection that has gone silent is noticed.
 const WATCH_MS = 10_000;
@@ -34,6 +36,8 @@ export class Watch extends Poller {
     this.mayWatch = false;
     /** @type {AbortSignal | null} */
     this.watchSignal = null;
+    /** @type {string | null} Identifies the last list that `onList` got, unless a watch has changed the objects since. */
+    this.fingerprint = null;
   }
 
   /** @override */
@@ -44,9 +48,14 @@ export class Watch extends Poller {
 
   /** @param {AbortSignal} signal */
   async follow(signal) {
+    const scope = { namespace: this.api.namespace };
+    const isStillDenied = hasCode(this.error, 403) && !may("list", this.resource, scope);
+    if (isStillDenied) throw this.error;
     let version = await this.list(signal);
-    this.intervalMs = Math.max(POLL_INTERVAL_MS, POLL_PAUSE_FACTOR * (performance.now() - this.startedAt));
-    if (!this.mayWatch) return;
+    const isWatchable = may("watch", this.resource, scope);
+    const pause = POLL_PAUSE_FACTOR * (performance.now() - this.startedAt);
+    this.intervalMs = Math.max(isWatchable ? POLL_INTERVAL_MS : UNWATCHABLE_INTERVAL_MS, pause);
+    if (!this.mayWatch || !isWatchable) return;
     this.watchSignal = signal;
     try {
       while (version) version = await this.watch(version, signal);
@@ -77,11 +86,21 @@ export class Watch extends Poller {
     } catch (error) {
       // During a skip, the history may expire between two pages. Like client-go's pager, ask for all objects at once.
       if (hasCode(error, 410) && metadata.continue) return this.list(signal, 0);
-      if (isDenied(error)) this.onList(null);
+      if (isDenied(error)) this.deliver(null);
       throw error;
     }
-    this.onList(items);
+    this.deliver(items);
     return metadata.resourceVersion ?? null;
+  }
+
+  /**
+   * Pass a list on only if it is news, because each change makes the page load all its other lists.
+   * @param {Item[] | null} items
+   */
+  deliver(items) {
+    const fingerprint = items?.map(({ metadata }) => `${metadata.name}@${metadata.resourceVersion}`).join() ?? "denied";
+    if (fingerprint !== this.fingerprint) this.onList(items);
+    this.fingerprint = fingerprint;
   }
 
   /**
@@ -100,6 +119,7 @@ export class Watch extends Poller {
         /** @type {Kube.WatchEvent<Item>} */
         const { type, object } = JSON.parse(line);
         if (type === "ERROR") throw createApiError(object.code ?? 500, object);
+        this.fingerprint = null;
         if (type !== "BOOKMARK") this.onEvent(type, object);
         version = object.metadata.resourceVersion;
       }

@@ -20,7 +20,7 @@ from tests.e2e.ui.helpers import (
 )
 from tests.support.browser import Browser
 from tests.support.http import Http
-from tests.support.objects import container, pod, service
+from tests.support.objects import container, deployment, pod, service
 from tests.support.servers import ADMIN_TOKEN, Server, admin_token_file, running_server
 
 CORE = "/api/v1/namespaces/default"
@@ -29,6 +29,9 @@ WIDTHS = {"kube32": 390, "kubernetes": 1280, "0.2-strict": 320}
 READ = ["get", "list", "watch"]
 RULES = {
     "pods": [{"resources": ["pods"], "verbs": READ}],
+    "services": [{"resources": ["pods", "pods/log", "services"], "verbs": READ}],
+    "replica-sets": [{"apiGroups": ["apps"], "resources": ["replicasets"], "verbs": READ}],
+    "promoted": [{"resources": ["pods"], "verbs": READ}],
     "no-watch": [{"resources": ["pods"], "verbs": ["get", "list"]}],
     "one-pod": [
         {"resources": ["pods"], "verbs": ["list", "watch"]},
@@ -97,6 +100,8 @@ def test_user_of_pods_gets_a_live_page_whose_other_panels_say_what_they_lack(scr
     assert screen.text("#no-preview").startswith("To preview, you need permission")
     assert screen.text("#access-status") == "Signed in with a token until this tab is closed."
     assert screen.texts(":is(#token-form, #preview-form, #advance):not([hidden])") == []
+    assert screen.texts("#total-boards-link[href]") == []
+    assert len(screen.texts("#total-pods-link[href]")) == 1
     assert screen.run(FIND_OVERFLOW) == []
     screen.click("#pod-list [data-ref='pod/default/lamp']")
     wait_for_text(screen, "#details-body", "Container c")
@@ -125,11 +130,42 @@ def test_list_stays_up_to_date_without_permission_to_watch(screen: Browser, serv
 
 
 @ONE_SETUP
+def test_service_says_that_its_endpoints_are_not_permitted(screen: Browser, server: Server) -> None:
+    open_as(screen, server, "services", "selected=service/default/typo")
+    assert "You may not list endpointslices in default." in screen.text("#details-body")
+    assert list_tabs(screen) == ["Status", "YAML"]
+
+
+@ONE_SETUP
+def test_refused_request_is_repeated_only_after_a_role_permits_it(screen: Browser, server: Server) -> None:
+    open_as(screen, server, "promoted")
+    screen.run("performance.clearResourceTimings()")
+    requests = "performance.getEntriesByType('resource')"
+    screen.wait(f"{requests}.some(({{ name }}) => name.includes('rulesreviews'))", "the rules are loaded again")
+    names = screen.run(f"return {requests}.map(({{ name }}) => new URL(name).pathname.split('/').at(-1))")
+    assert set(names) & {"nodes", "events", "services", "deployments", "cluster"} == set()
+    rule = {"apiGroups": [""], "resources": ["pods", "events", "services"], "verbs": READ}
+    with closing(server.http()) as api:
+        api("PATCH", f"{RBAC}/roles/promoted", {"rules": [rule]})
+    wait_for_text(screen, "#services", "typo")
+    wait_for_text(screen, "#events", "pod/lamp")
+
+
+@ONE_SETUP
 def test_only_the_pod_that_a_role_names_is_a_link(screen: Browser, server: Server) -> None:
     open_as(screen, server, "one-pod", "selected=pod/default/lamp&tab=why")
     assert screen.texts("#pod-list a[href]") == ["lamp"]
     assert list_tabs(screen) == ["Status", "Logs", "YAML"]
     assert screen.text("#tabs [aria-selected=true]") == "Status"
+
+
+@ONE_SETUP
+def test_replica_set_is_listed_for_a_user_who_may_not_list_its_deployment(screen: Browser, server: Server) -> None:
+    with closing(server.http()) as api:
+        api.post("/apis/apps/v1/namespaces/default/deployments", deployment("idle", replicas=0))
+        advance(api, "1s")
+    open_as(screen, server, "replica-sets")
+    wait_for_text(screen, "#workloads [data-ref^='replicaset/']", "idle-")
 
 
 @ONE_SETUP

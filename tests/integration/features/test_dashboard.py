@@ -68,6 +68,27 @@ def test_clock_counts_changes_to_polled_objects_and_ignores_heartbeats(api: Http
     assert api.get(f"{clock}?simSummary=true")["summary"]["changes"] > before
 
 
+@pytest.mark.parametrize("plural", ["namespaces/default/roles", "clusterroles"])
+def test_clock_counts_changes_to_permissions(api: Http, plural: str) -> None:
+    clock = "/apis/sim.kube32.io/v1alpha1/clocks/cluster?simSummary=true"
+    before = api.get(clock)["summary"]["changes"]
+    api.post(f"/apis/rbac.authorization.k8s.io/v1/{plural}", {"metadata": {"name": "reader"}})
+    assert api.get(clock)["summary"]["changes"] > before
+
+
+@pytest.mark.parametrize(
+    ("firmware", "board", "has_own_psram"),
+    [(None, "generic", False), ("0.2", "esp32-s3-psram8", False), (None, "esp32-s3-psram8", True)],
+)
+def test_board_has_a_capacity_of_psram_only_if_that_is_not_its_heap(
+    firmware: str | None, board: str, has_own_psram: bool
+) -> None:
+    with Cluster(clock="virtual", firmware=firmware, nodes=f"{board}=1") as cluster, closing(Http(cluster.url)) as http:
+        (item,) = http.get("/api/v1/nodes?simSummary=true")["items"]
+    assert "esp32.io/psram" in item["status"]["capacity"]
+    assert ("esp32.io/psram" in item["summary"]["capacity"]) == has_own_psram
+
+
 def test_list_omits_a_replica_set_only_while_a_deployment_controls_it() -> None:
     apps = "/apis/apps/v1/namespaces/default"
     with Cluster(profile="kubernetes", clock="virtual") as cluster, closing(Http(cluster.url)) as http:
@@ -107,6 +128,12 @@ def test_board_summary_has_the_state_of_its_firmware_update(
     assert firmware["version"] == "v1"
     assert firmware["state"] == state
     assert firmware["step"] == step
+
+
+def test_image_without_a_version_is_named_by_its_digest() -> None:
+    annotations = {"kube32.io/firmware-version": "unknown", "kube32.io/firmware-sha256": "1f37" * 16}
+    summary = with_summary("Node", node("n", metadata={"annotations": annotations}))["summary"]
+    assert summary["firmware"]["version"] == "1f371f371f37"
 
 
 def test_node_that_reports_no_firmware_has_none_in_its_summary() -> None:
