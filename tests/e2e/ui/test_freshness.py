@@ -52,6 +52,7 @@ def hidden(browser: Browser) -> Iterator[None]:
         yield
     finally:
         browser.set_window_rect(0, 0, 1280, 900)
+        browser.execute_cdp_cmd("Page.bringToFront", {})  # Or later tests would get no focus events.
         browser.wait("!document.hidden")
 
 
