@@ -137,6 +137,7 @@ NOT_USERS_DATA = (
     "apimachinery/serializer/yamltext.py",  # request bodies
     "apis/kube32/wasm.py",  # a method of the same name
     "kubelet/runtime/local/",  # the host's system files
+    "testing/executables/lookup.py",  # Python source and programs
     "testing/isolation/",  # our own kubeconfigs, and a search that must not fail on any file
     "testing/kind/command.py",  # passes the bytes on
     "testing/kind/kubeconfigs.py",  # our own placeholder
