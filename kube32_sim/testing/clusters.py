@@ -121,7 +121,8 @@ def start_cluster(
     # A marker cannot change the profile of a copy, so suggest the settings, which configure its template.
     running.operations.reword_hints = partial(reword_hints, fixture=fixture if template is None else SESSION_FIXTURE)
     running.operations.ineffective_calls.is_in_test_function = lambda: config.stash.get(IS_IN_TEST_FUNCTION, False)
-    running.start_executable = partial(start_executable, config, running.engine.options.clock_mode)
+    excuse_writes = partial(excuse_closed_writes, config)
+    running.start_executable = partial(start_executable, config, running.engine.options.clock_mode, excuse_writes)
     running.operations.check_programs = partial(check_executables, config)
     # pytest's summary shows the API's warnings, so keep them out of the records that a test checks with `caplog`.
     running.engine.handler.warning_log = None

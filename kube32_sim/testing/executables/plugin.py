@@ -12,7 +12,7 @@ import pytest
 from kube32_sim.testing.owners import add_finalizer
 
 if TYPE_CHECKING:
-    from kube32_sim.testing.executables.running import RunningExecutable
+    from kube32_sim.testing.executables.running import ExcuseWrites, RunningExecutable
 
 __tracebackhide__ = True
 
@@ -22,6 +22,7 @@ _PROGRAMS = pytest.StashKey[list["RunningExecutable"]]()
 def start_executable(
     config: pytest.Config,
     clock_mode: str,
+    excuse_writes: ExcuseWrites,
     source: str | os.PathLike[str],
     args: Sequence[object],
     env: Mapping[str, str] | None,
@@ -45,7 +46,7 @@ def start_executable(
         )
     command = [str(word) for word in (path, *args)]
     try:
-        program = RunningExecutable(config, command, env=parse_variables(env), check=check)
+        program = RunningExecutable(config, command, excuse_writes, env=parse_variables(env), check=check)
     except OSError as error:
         raise UsageValueError(f"cannot start {path}: {explain_start_error(path, error)}") from None
     config.stash.setdefault(_PROGRAMS, []).append(program)

@@ -2,8 +2,8 @@
 
 import os
 import sys
-from collections.abc import Mapping, Sequence
-from contextlib import ExitStack, suppress
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import AbstractContextManager, ExitStack, suppress
 from pathlib import Path
 from subprocess import DEVNULL, PIPE, Popen, TimeoutExpired  # A test may mock these in `subprocess`.
 from threading import RLock
@@ -13,7 +13,6 @@ import pytest
 from kube32_sim.apimachinery.mock_defenses.unmocked import timedelta
 from kube32_sim.apimachinery.util.durations import format_duration, to_seconds
 from kube32_sim.testing import processes
-from kube32_sim.testing.clusters import excuse_closed_writes
 from kube32_sim.testing.options import add_warning
 
 if sys.platform == "win32":
@@ -25,11 +24,14 @@ __tracebackhide__ = True
 # that group when its standard input closes.
 _WATCHDOG = ("/bin/sh", "-c", "trap '' HUP INT TERM; read -r line; kill -s KILL 0")
 
+type ExcuseWrites = Callable[[Callable[[], bool]], AbstractContextManager[None]]
+
 
 class RunningExecutable:
     """A process that runs in real time. It writes to pytest's own output streams, so pytest captures that.
 
     Args:
+        excuse_writes: Drops a block's warnings about closed connections, if its argument says that it killed a client.
         check: Whether an exit status other than 0, or a signal, is a failure.
 
     Attributes:
@@ -40,11 +42,20 @@ class RunningExecutable:
         OSError: The system cannot run the file.
     """
 
-    def __init__(self, config: pytest.Config, command: Sequence[str], *, env: Mapping[str, str], check: bool) -> None:
+    def __init__(
+        self,
+        config: pytest.Config,
+        command: Sequence[str],
+        excuse_writes: ExcuseWrites,
+        *,
+        env: Mapping[str, str],
+        check: bool,
+    ) -> None:
         self.name = Path(command[0]).name
         self.failure: str | None = None
         self.ending: str | None = None
         self._config = config
+        self._excuse_writes = excuse_writes
         self._checks_exit = check
         self._is_stopping = self._has_ended = False
         self._lock = RLock()  # A wait calls `check` in the cluster's thread.
@@ -88,7 +99,7 @@ class RunningExecutable:
         """Send SIGTERM, kill the program after 30 real seconds, and return once it has ended."""
         try:
             if self._begin_stop():
-                with excuse_closed_writes(self._config, lambda: bool(self._process.poll())):
+                with self._excuse_writes(lambda: bool(self._process.poll())):
                     self._terminate()
                     has_ended = self._wait_for_exit(processes.GRACE_PERIOD)
                 if not has_ended:
@@ -100,7 +111,7 @@ class RunningExecutable:
     def kill(self) -> None:
         """Kill the program and its children, and return once it has ended."""
         if self._begin_stop():
-            with excuse_closed_writes(self._config, lambda: True), self._lock:
+            with self._excuse_writes(lambda: True), self._lock:
                 self._cleanup.close()
             self.check()
 
