@@ -72,6 +72,11 @@ class WebSocket(web.WebSocketResponse):
         if protocol:
             self.headers[hdrs.SEC_WEBSOCKET_PROTOCOL] = protocol  # aiohttp reads only the first of several headers
         self._context = context
+        transport: Any = context.request.transport
+        if transport is not None and transport.get_extra_info("ssl_object") is not None:
+            # If a client closes its socket without ending TLS, uvloop drops what it has read ahead while aiohttp was
+            # paused. With this limit, it reads nothing further, and so no end of file, until that has been delivered.
+            transport.set_read_buffer_limits(high=1, low=0)
 
     async def pong(self, message: bytes = b"") -> None:
         """Answer a ping, unless the connection is meant to seem dead. Pings are how a client detects that."""

@@ -232,7 +232,7 @@ def connect_websocket(cluster, query="", protocol="v4.channel.k8s.io"):
 
 
 @pytest.mark.parametrize("ending", ["close", "shutdown"])
-@pytest.mark.parametrize("size", [1, 16 << 10])
+@pytest.mark.parametrize("size", [1, 16 << 10, 64 << 10])
 def test_local_program_gets_what_a_client_sends_just_before_it_leaves(local, ending, size):
     client = connect_websocket(local, f"?ports={start_sink(local)}")
     client.recv_data()  # Both channels announce their port.
