@@ -1,5 +1,7 @@
 """Test that previews recognize kube32 0.2.0, and answer each question by its rules."""
 
+import json
+
 import pytest
 
 from kube32_sim import Cluster
@@ -254,8 +256,11 @@ def test_stateful_set_does_not_survive_its_board(failing_preview):
     assert "off a lost board, so these pods wait for their board: default/web-0" in stderr
 
 
-def test_deployment_survives_its_board(passing_preview):
-    passing_preview(BOARDS, [workload()], "--survive", "node")
+def test_deployment_survives_its_board(preview_files):
+    result = preview_files(BOARDS, [workload()], "--survive", "node")
+    assert result.exit_code == 0, result.stderr
+    worst = json.loads(result.stdout)["status"]["survival"]["worst"]
+    assert (worst["moved"], worst["stranded"]) == (1, [])
 
 
 def test_no_purchase_lets_a_stateful_set_survive(failing_preview):
@@ -267,8 +272,11 @@ def test_drain_strands_a_pod_whose_claim_is_on_the_board(failing_preview):
     assert "volume node affinity conflict" in stderr
 
 
-def test_drain_moves_a_stateful_set_without_claims(passing_preview):
-    passing_preview(BOARDS, [workload("StatefulSet")], "--drain", "a")
+def test_drain_moves_a_stateful_set_without_claims(preview_files):
+    result = preview_files(BOARDS, [workload("StatefulSet")], "--drain", "a")
+    assert result.exit_code == 0, result.stderr
+    drain = json.loads(result.stdout)["status"]["drain"]
+    assert (len(drain["evicted"]), drain["stranded"]) == (1, [])
 
 
 def test_budget_blocks_a_drain(preview_files):
