@@ -88,7 +88,9 @@ class ControlLoops:
 
     def _create(self, components: Components, recorder: EventRecorder) -> Term:
         """Create the controllers and kubelets without starting them. Each leadership term gets new ones."""
-        state, api, simulation = self._state, components.api, components.simulation
+        state = self._state
+        api = components.api
+        simulation = components.simulation
         if self._options.store_config.kind != "memory":
             simulation.missing_logs.record_takeover()
         kubelets = LocalKubelets(

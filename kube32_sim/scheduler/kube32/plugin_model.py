@@ -82,7 +82,9 @@ def read_node(obj: JsonObject, firmware: Firmware) -> BoardNode:
     """Convert a Node, without subtracting pods. A cordon is not its `unschedulable_reason`, as pods may tolerate it."""
     board = boards.read_node(obj, firmware)
     node = upstream.read_node(obj)
-    node.capacity, node.free, node.allocatable = board.capacity, board.free, board.allocatable
+    node.capacity = board.capacity
+    node.free = board.free
+    node.allocatable = board.allocatable
     node.unschedulable_reason = _find_unavailable_reason(obj)
     lists_modules = (obj.get("status") or {}).get("images") is not None
     return BoardNode(

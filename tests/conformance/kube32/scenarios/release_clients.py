@@ -251,7 +251,9 @@ def python_workloads(server: Server) -> None:
     wait_for_nodes(server)
     with connect(server) as client:
         apis = kubernetes.client
-        core, apps, batch = apis.CoreV1Api(client), apis.AppsV1Api(client), apis.BatchV1Api(client)
+        core = apis.CoreV1Api(client)
+        apps = apis.AppsV1Api(client)
+        batch = apis.BatchV1Api(client)
         kinds = {
             "deployment": (apps, workload("Deployment", "web", replicas=1)),
             "replica_set": (apps, workload("ReplicaSet", "bare", replicas=1)),
