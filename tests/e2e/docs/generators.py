@@ -79,8 +79,10 @@ def render_commands() -> str:
         row for row in _arguments(parsers["why"]) if row[0].startswith(("`--server", "`--kubeconfig", "`--context"))
     ]
     parts = [COMMANDS_INTRO, markdown_table(ARGUMENT_COLUMNS, connection)]
+    serve = list(_arguments(parsers["serve"]))
     for name in COMMANDS:
-        parts += _render_command(f"kube32-sim {name}", parsers[name], "##", connection)
+        shared = [] if name == "serve" else serve
+        parts += _render_command(f"kube32-sim {name}", parsers[name], "##", connection, shared)
     return "\n".join(parts)
 
 
@@ -89,7 +91,7 @@ def _subcommands(parser: argparse.ArgumentParser) -> dict[str, argparse.Argument
 
 
 def _render_command(
-    title: str, parser: argparse.ArgumentParser, heading: str, connection: list[list[str]]
+    title: str, parser: argparse.ArgumentParser, heading: str, connection: list[list[str]], shared: list[list[str]]
 ) -> Iterator[str]:
     paragraphs = (str(parser.description) % {"prog": title}).split("\n\n")
     paragraphs = [text for text in paragraphs if text.split() != SERVER_LOOKUP_HELP.split()]
@@ -100,12 +102,14 @@ def _render_command(
     if subcommands := _subcommands(parser):
         for name, subparser in subcommands.items():
             if subparser.prog.endswith(f" {name}"):  # Skip aliases.
-                yield from _render_command(f"{title} {name}", subparser, heading + "#", connection)
+                yield from _render_command(f"{title} {name}", subparser, heading + "#", connection, shared)
         return
     yield f"```text\n{' '.join(parser.format_usage().split()).removeprefix('usage: ')}\n```\n"
     rows = list(_arguments(parser))
     if all(row in rows for row in connection):
         rows = [row for row in rows if row not in connection]
+    if repeated := [row[0] for row in rows if row in shared]:
+        rows = [*(row for row in rows if row not in shared), [", ".join(repeated), "As for `serve`."]]
     if rows:
         yield markdown_table(ARGUMENT_COLUMNS, rows)
 

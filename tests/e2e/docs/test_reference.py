@@ -108,14 +108,15 @@ def test_linux_node_table_is_up_to_date() -> None:
 
 def test_label_table_is_up_to_date() -> None:
     common = ("kube32.io/", "node-role.kubernetes.io/", "kubernetes.io/hostname")
-    rows = []
+    types_by_labels = {}
     for name, node_type in {**load_board_types(), **load_machine_types()}.items():
         labels = [
             f"`{key}={value}`"
             for key, value in build_node_labels(name, node_type).items()
             if not key.startswith(common)
         ]
-        rows.append([f"`{name}`", ", ".join(labels)])
+        types_by_labels.setdefault(", ".join(labels), []).append(f"`{name}`")
+    rows = [[", ".join(names), labels] for labels, names in types_by_labels.items()]
     BOARDS_PAGE.check_table(["Node type", "Labels"], rows)
 
 

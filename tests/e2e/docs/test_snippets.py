@@ -28,7 +28,6 @@ PAGES_WHOSE_PYTHON_RUNS = {
     "external-kubelet",
     "faults",
     "kestrel",
-    "kubernetes",
     "library",
     "mocks",
     "pytest",
@@ -101,7 +100,6 @@ def test_python_blocks_are_run_or_quote_an_example() -> None:
     assert [page for page in others if page not in PAGES_WHOSE_PYTHON_RUNS] == []
     assert others.count("README") == 5, "only the two programs, their tests and Kestrel's example are run"
     assert others.count("external-kubelet") == 2, "only the tests of the half hour and the power cut are run"
-    assert others.count("kubernetes") == 1, "only the check of a Role is run"
     assert others.count("real-time") == 1, "the kubelet's test must quote the example that also runs on MicroPython"
 
 

@@ -25,7 +25,7 @@ pytestmark = pytest.mark.slow
 
 EXAMPLES = CLONE / "examples/testing"
 KUBERNETES_GUIDE = Page("docs/how-to/kubernetes.md").text
-ROLE_CHECK = find_block(KUBERNETES_GUIDE, "python", "SubjectAccessReview")
+ROLE_CHECK = Page(EXAMPLES / "test_role.py").text
 
 
 def test_guide_code_blocks_pass(suite: Suite) -> None:
@@ -297,7 +297,7 @@ def test_command_of_kind_guide_provides_a_cluster(suite: Suite) -> None:
 def test_example_suites_pass(suite: Suite) -> None:
     suite.settings((EXAMPLES / "pytest.ini").read_text(encoding="utf-8"))
     result = suite.run("--asyncio-mode=strict", f"--rootdir={suite.home}", "-c", "pytest.ini", str(EXAMPLES))
-    result.assert_outcomes(passed=16)
+    result.assert_outcomes(passed=17)
     result.stdout.no_fnmatch_line("*kube32_clock*")
 
 

@@ -2,6 +2,10 @@
 
 The copy runs one order. A cluster's order depends on generated names, and on the timers of controllers and kubelets.
 Other orders are tried with the scheduler alone, which is much quicker than a trial.
+
+Other searches use `DryRunScheduler`. This one has its own loop, because it preempts, and works on the copy's cache: it
+schedules displaced pods in up to 42 other orders. `--survive` does that for each failure, so a trial or a new cache for
+each order would multiply its time.
 """
 
 import functools
