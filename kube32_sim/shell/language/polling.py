@@ -10,6 +10,7 @@ output of the skipped rounds. That is much cheaper than running them, but still 
 from collections.abc import Sequence
 from math import inf
 
+from kube32_sim.shell.errors import NotSimulated
 from kube32_sim.shell.language.state import Shell
 from kube32_sim.shell.system.network import Network
 from kube32_sim.shell.system.streams import TIME_TOLERANCE, FileStream, Output, PipeReader, PipeWriter
@@ -45,7 +46,7 @@ class Poller:
         """Raise NotSimulated if the loop's condition may be waiting for a header, which would never come."""
         kernel = self._shell.process.kernel
         if kernel.header_reads != self._header_reads:
-            raise kernel.assumptions.create_error()
+            raise NotSimulated("a loop depends on the headers of a reply, which a behavior does not describe")
 
     async def end_round(self) -> None:
         """Return when the next round must run."""

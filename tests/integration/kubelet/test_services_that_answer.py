@@ -270,6 +270,13 @@ async def test_loop_waits_for_the_status_in_a_head(pods):
     await pods.expect_exit("Completed:0", after=1)
 
 
+async def test_loop_over_headers_names_them_as_what_is_not_simulated(pods):
+    await add_website(pods)
+    result = await run(pods, "while curl -sI web | grep -q 200; do sleep 2; done", CURL)
+    assert result.code == 127
+    assert "not simulated: a loop depends on the headers of a reply" in result.output
+
+
 async def test_curl_retries_with_a_growing_delay(pods):
     await add_service(pods)
     await pods.create(script("curl --retry 3 --retry-connrefused web", image=CURL), restartPolicy="Never")
