@@ -1,4 +1,4 @@
-// The lists of kube32's Devices and firmware rollouts. Each is shown only if the cluster has some.
+// The lists of kube32's Devices and firmware rollouts. Each is hidden if the cluster has none.
 
 /** @import { Api } from "./api.js" */
 /** @import { Summary } from "./polled-list.js" */

@@ -110,6 +110,15 @@ def test_user_of_pods_gets_a_live_page_whose_other_panels_say_what_they_lack(scr
     assert find_violations(screen) == {}
 
 
+def test_panels_of_hardware_say_what_they_lack_where_the_server_has_those_kinds(
+    screen: Browser, server: Server, setup: str
+) -> None:
+    open_as(screen, server, "pods")
+    notes = ["You may not list firmwarerollouts.", "You may not list devices in default."]
+    shown = ":is(#firmware-panel, #devices-panel):not([hidden]) .hint"
+    wait_for_texts(screen, shown, [] if setup == "kubernetes" else notes)
+
+
 def test_links_that_prefer_why_open_status_for_a_user_of_one_namespace(screen: Browser, server: Server) -> None:
     open_as(screen, server, "viewer")
     for link, text in (("#waiting a", "Pending"), ("#services [data-ref$=typo]", "app=typo")):
