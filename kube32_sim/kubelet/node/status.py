@@ -231,15 +231,15 @@ class NodeStatusManager:
 
         Nothing is written if the Node is deleted, or if a boot or fault prevents writes.
         """
-        if self.node is None or self.is_write_blocked:
-            return
-        if self.state.lease is not None:
+        if self.state.lease is not None and not self.is_silent:
             metadata = dict(self.state.lease["metadata"])
             if self._lease_heartbeat is not None:
                 metadata["resourceVersion"] = str(self._lease_heartbeat.revision)
             with suppress(ApiError):  # A deleted or changed Lease is handled below.
                 await self._update_lease({**self.state.lease, "metadata": metadata})
                 return
+        if self.node is None or self.is_write_blocked:  # That can also have changed during the request above.
+            return
         try:
             lease = build_lease(self.node, self._lease_seconds, self._clock.now())
             self._set_lease(await self._client.create(LEASES, LEASE_NAMESPACE, lease))

@@ -245,6 +245,23 @@ async def test_deleted_lease_is_recreated(harness: KubeletHarness) -> None:
     assert harness.clock.now() - await get_renew_time(harness.cluster, NODE) <= 5.0
 
 
+async def test_node_that_vanishes_during_a_failing_renewal_gets_no_lease(
+    harness: KubeletHarness, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    update = harness.client.update
+
+    async def update_after_the_deletion(*args: Any) -> dict[str, Any]:
+        await harness.client.delete(NODES, "", NODE)
+        await harness.clock.sleep(1.0)  # The kubelet's watch sees the deletion meanwhile.
+        return await update(*args)
+
+    await harness.client.delete(LEASES, "kube-node-lease", NODE)
+    monkeypatch.setattr(harness.client, "update", update_after_the_deletion)
+    await harness.clock.advance(10.0)
+    assert (await harness.client.list(NODES)).items == []
+    assert (await harness.client.list(LEASES, "kube-node-lease")).items == []
+
+
 async def test_externally_modified_lease_is_renewed(harness: KubeletHarness) -> None:
     await harness.client.patch(LEASES, "kube-node-lease", NODE, {"metadata": {"labels": {"a": "b"}}})
     await harness.clock.advance(5.0)
