@@ -5,7 +5,7 @@ import re
 from kube32_controllers.common.job import find_finished_condition
 
 from kube32_sim.apimachinery.group_resources import CRD_KIND, JOBS, SERVICES
-from kube32_sim.apimachinery.meta import get_labels
+from kube32_sim.apimachinery.meta import get_labels, get_nested
 from kube32_sim.apiserver.registry.custom_types import AUTOMANAGED_LABEL
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.questions.apply.manifests import plan_release
@@ -59,7 +59,7 @@ def _find_unread_group(state: ClusterState) -> str | None:
     registered = (
         obj for obj in state.objects.get("APIService", ()) if get_labels(obj).get(AUTOMANAGED_LABEL) == "true"
     )
-    groups = (obj["spec"].get("group", "") for obj in (*registered, *state.objects.get(CRD_KIND, ())))
+    groups = (get_nested(obj, "spec.group") or "" for obj in (*registered, *state.objects.get(CRD_KIND, ())))
     return next(filter(is_custom_group, groups), None)
 
 
