@@ -1,5 +1,7 @@
 """Check that a Role allows each request of a program. Run with `pytest examples/testing`."""
 
+from typing import Any
+
 import pytest
 from kubernetes import client, config
 
@@ -24,7 +26,7 @@ ATTRIBUTES = ("verb", "group", "resource", "subresource", "namespace", "name")
 
 
 def is_allowed(request: ClientRequest, **changes: str) -> bool:
-    fields = {name: getattr(request, name) for name in ATTRIBUTES} | changes
+    fields: dict[str, Any] = {name: getattr(request, name) for name in ATTRIBUTES} | changes
     if request.verb == "create" and not request.subresource:
         fields["name"] = ""  # Kubernetes authorizes a request before it reads the name in the body.
     if request.resource == "namespaces" and not request.group:
