@@ -138,7 +138,7 @@ def test_user_who_may_not_list_devices_sees_their_services_last_and_not_in_red(
         open_page(browser, server.url)
         wait_for_texts(browser, "#services a", ["kubernetes", "air"])
         assert browser.text("#services [data-tone=done] p") == "Its Device has no driver pod, and may be idle."
-        assert "Devices" not in browser.text("#overview")
+        wait_for_text(browser, "#devices-note", "You may not list devices in all namespaces.")
         browser.click(f"{item('service/default/air')} a")
         wait_for_text(browser, "#details-body", "its phase requires permission to list devices")
 
