@@ -248,7 +248,6 @@ async def test_metrics_reference_lists_all_metrics(virtual_cluster: Engine) -> N
         "Whether this replica is the elected leader (1) or not (0).",
         "gauge",
     )
-    rows = [row for row in rows if not row[0].startswith("process_")]
     table = [[f"`{name}`", kind, description] for name, description, kind in sorted([*rows, leader_row])]
     documents.Page("docs/how-to/server.md").check_table(["Metric", "Type", "Description"], table)
 
