@@ -33,7 +33,7 @@ export class PolledList {
    * @param {Kind[]} options.kinds
    * @param {(item: Item, kind: Kind) => Summary | null} options.summarize Returns null to leave an object out.
    * @param {string} [options.group] The list is loaded only if the server has this API group.
-   * @param {string} [options.emptyText] A list without it is hidden while it is known to have no rows.
+   * @param {string} [options.emptyText] A list without it is hidden while it has no rows, unless it is denied.
    */
   constructor(api, options) {
     const { id, kinds } = options;
