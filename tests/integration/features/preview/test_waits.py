@@ -86,6 +86,12 @@ def test_service_of_the_api_server_need_not_be_exported(passing_preview):
     assert "Deployment/web" not in passing_preview(CLUSTER, [waiting_for("kubernetes.default.svc")])
 
 
+def test_exported_api_service_without_a_spec_names_no_operator(failing_preview):
+    api_service = named("apiregistration.k8s.io/v1", "APIService", "v1.example.com")
+    api_service["metadata"]["labels"] = {"kube-aggregator.kubernetes.io/automanaged": "true"}
+    assert NEEDS in failing_preview([*CLUSTER, api_service], [WAITER])
+
+
 DATABASES = crds.definition_manifest("databases", "Database")
 DATABASE = named("example.com/v1", "Database", "db")
 
