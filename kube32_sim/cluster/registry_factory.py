@@ -36,6 +36,7 @@ from kube32_sim.features.boards.external_faults import NodeFaultHook
 from kube32_sim.features.boards.kubelet_requests import KubeletGuardHook
 from kube32_sim.features.boards.lease_warning import LeaseWarningHook
 from kube32_sim.features.boards.load_balancer_warning import LoadBalancerWarningHook
+from kube32_sim.features.boards.module_warnings import ModuleCheck
 from kube32_sim.features.boards.node_type_hook import NodeTypeHook
 from kube32_sim.features.boards.pod_warnings import PodWarningHook
 from kube32_sim.features.boards.rollout_warning import RolloutWarningHook
@@ -88,14 +89,16 @@ def build_registry(
     dynamic_admission = _build_dynamic_admission(
         profile, state, authorizer=authorizer, webhook_client=webhook_client, instead_of_webhooks=instead_of_webhooks
     )
-    hooks = _build_board_hooks(profile, state, has_scheduler=has_scheduler)
+    behaviors = BehaviorSet()
+    behaviors.follow_store(store)
+    hooks = _build_board_hooks(
+        profile, state, has_scheduler=has_scheduler, behaviors=behaviors, runs_locally=runs_locally
+    )
     config = build_admission_config(options)
 
     def may_exit_by_itself(pod: JsonObject, container: JsonObject, behavior: ContainerBehavior | None) -> bool:
         return runs_locally(pod, container) or config.may_exit_by_itself(pod, container, behavior)
 
-    behaviors = BehaviorSet()
-    behaviors.follow_store(store)
     simulate = partial(simulate_usage, behaviors=behaviors, firmware=profile.firmware)
     uses_pod_port = api.strict and profile.firmware.uses_pod_port
     extensions = RegistryExtensions(
@@ -193,16 +196,31 @@ def _attach_features(registry: Registry, profile: Profile) -> None:
         registry.add_post_write_hook(VALIDATING_POLICIES, create_status_updater(registry))
 
 
-def _build_board_hooks(profile: Profile, state: InitialState, *, has_scheduler: bool) -> list[KindHook]:
+def _build_board_hooks(
+    profile: Profile,
+    state: InitialState,
+    *,
+    has_scheduler: bool,
+    behaviors: BehaviorSet,
+    runs_locally: Callable[[JsonObject, JsonObject], bool],
+) -> list[KindHook]:
     hooks: list[KindHook] = [
         NodeTypeHook(profile.load_node_types, profile.firmware),
         NodeFaultHook(ignores_pressure=profile.api.lenient and has_scheduler),
     ]
     scheduler = profile.scheduler if has_scheduler else None
     if profile.api.warn_about_boards and profile.has_controllers:
-        blobs = BlobStore(state.store, state.clock, state.ids)
+        module_check = ModuleCheck(
+            state.store,
+            BlobStore(state.store, state.clock, state.ids),
+            profile.firmware,
+            scheduler=scheduler,
+            strict=profile.api.strict,
+            behaviors=behaviors,
+            runs_locally=runs_locally,
+        )
         hooks += (
-            PodWarningHook(state.store, blobs, profile.firmware, scheduler=scheduler, strict=profile.api.strict),
+            PodWarningHook(state.store, profile.firmware, module_check, scheduler=scheduler),
             LoadBalancerWarningHook(),
         )
     if profile.api.warn_about_boards:

@@ -46,6 +46,7 @@ class StartProblems(NamedTuple):
         config_errors: One rejection for each container that cannot be configured or created.
         start_error: Why a board's module fails as soon as it is started.
         card_module_size: The bytes of the module that a board has read from its card, or 0.
+        lacks_handler: A board's module cannot answer requests.
         failures: How each attempt of a container on a Linux node fails to start, by the container's name.
         assumptions: What each container's start assumes about the node or the image, as clauses.
         warnings: The Events about problems that do not prevent the start.
@@ -55,6 +56,7 @@ class StartProblems(NamedTuple):
     config_errors: tuple[Rejection, ...] = ()
     start_error: str = ""
     card_module_size: int = 0
+    lacks_handler: bool = False
     failures: Mapping[str, StartFailure] = {}
     assumptions: Mapping[str, Sequence[str]] = {}
     warnings: tuple[PodLifecycleEvent, ...] = ()

@@ -16,6 +16,7 @@ class EmbeddedModule(NamedTuple):
         stack: The stack for its deepest chain of calls. It gets no more than this unless a pod asks for it.
         least_memory: The linear memory without which it fails to start. It may need more to do its work.
         has_entry_point: It runs once and ends. Any other module has only callbacks, and never ends.
+        has_handler: It answers requests, and so can pass a probe.
         size: The length of its file. Like `digest`, it is known only for a version whose Nodes list their modules.
         digest: The SHA-256 of that file.
     """
@@ -24,6 +25,7 @@ class EmbeddedModule(NamedTuple):
     stack: int
     least_memory: int
     has_entry_point: bool = False
+    has_handler: bool = True
     size: int | None = None
     digest: str | None = None
 
@@ -32,11 +34,11 @@ EmbeddedModules = Mapping[str, EmbeddedModule]
 
 BASELINE_MODULES: EmbeddedModules = {
     "echo": EmbeddedModule(overhead=10544, stack=512, least_memory=8351),
-    "i2cscan": EmbeddedModule(overhead=13184, stack=496, least_memory=4193, has_entry_point=True),
+    "i2cscan": EmbeddedModule(overhead=13184, stack=496, least_memory=4193, has_entry_point=True, has_handler=False),
     "irremote": EmbeddedModule(overhead=20096, stack=1344, least_memory=4097),
     "tessera-api": EmbeddedModule(overhead=258232, stack=4464, least_memory=1310720),
     "tessera-db": EmbeddedModule(overhead=32896, stack=1952, least_memory=1824),
-    "tessera-hud": EmbeddedModule(overhead=12592, stack=1072, least_memory=415),
+    "tessera-hud": EmbeddedModule(overhead=12592, stack=1072, least_memory=415, has_handler=False),
     "tessera-web": EmbeddedModule(overhead=7920, stack=1024, least_memory=749),
     # The real baseline has no drivers. Ours has those of 0.1.0, because it also has Devices.
     "driver-bme688": EmbeddedModule(overhead=23864, stack=2304, least_memory=1821),

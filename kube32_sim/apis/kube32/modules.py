@@ -9,7 +9,7 @@ from difflib import get_close_matches
 from math import ceil
 from typing import Literal, NamedTuple
 
-from kube32_sim.apimachinery.meta import get_annotations
+from kube32_sim.apimachinery.meta import get_annotations, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.kube32 import WASM_BASE64, WASM_SHA256, is_sha256
 from kube32_sim.apis.kube32.memory import read_linear_memory
@@ -37,7 +37,8 @@ UNRELEASED_FUNCTIONS = (
 )
 """The host functions that kube32's changelog lists as added after 0.1.0."""
 ENTRY_POINTS = ("_start", "app_main", "main")
-CALLBACKS = ("k32_handle", "k32_init", "k32_tick", "k32_event")
+HANDLER = "k32_handle"  # It answers requests, and probes too.
+CALLBACKS = (HANDLER, "k32_init", "k32_tick", "k32_event")
 MAX_CARD_IMAGE_BYTES = 256 << 10
 MAX_CARD_IMAGE_BYTES_WITH_PSRAM = 2 << 20
 
@@ -75,6 +76,15 @@ def find_image_source(image: str, annotations: Mapping[str, str], embedded: Coll
     return ModuleSource("inline", digest) if is_sha256(digest) else ModuleSource("missing", name)
 
 
+def list_node_modules(node: JsonObject) -> frozenset[str] | None:
+    """Return the names of the embedded modules in a Node's `status.images`, or None if it has no such list."""
+    images = get_nested(node, "status.images")
+    if images is None:
+        return None
+    references = (EMBEDDED_REFERENCE.fullmatch(name) for image in images for name in image.get("names") or ())
+    return frozenset(reference[1] for reference in references if reference)
+
+
 def get_image(pod: JsonObject) -> str:
     """Return the image of the only container that a board runs."""
     return str(pod["spec"]["containers"][0].get("image", ""))
@@ -86,7 +96,7 @@ def explain_missing_module(image: str, source: ModuleSource, embedded: Collectio
         reason = f"{source.name} is not on the node's card; upload it with kube32's push command"
     elif source.kind == "inline":
         reason = f"{WASM_SHA256} names no stored module; set {WASM_BASE64}"
-    elif not image.startswith("wasm://"):
+    elif not image.startswith(("wasm://", "embedded/")):
         reason = f"boards cannot pull from a registry; use a wasm:// image or the annotation {WASM_BASE64}"
     elif similar := get_close_matches(source.name[:80], embedded, n=1):
         reason = f"the firmware has no module of that name; did you mean wasm://embedded/{similar[0]}?"
@@ -120,7 +130,7 @@ def find_load_error(module: bytes, *, has_psram: bool) -> str:
     exports = set(interface.exports)
     if exports.isdisjoint(ENTRY_POINTS + CALLBACKS):
         return f"the module exports none of {', '.join(ENTRY_POINTS + CALLBACKS)}"
-    if "k32_alloc" not in exports and not exports.isdisjoint(("k32_handle", "k32_event")):
+    if "k32_alloc" not in exports and not exports.isdisjoint((HANDLER, "k32_event")):
         return "the module must export k32_alloc to receive requests or events"
     if not has_psram and not exports.isdisjoint(ENTRY_POINTS):
         return _NEEDS_PSRAM

@@ -12,6 +12,14 @@ GPIO = "esp32.io/gpio"
 ADC = "esp32.io/adc"
 I2C = "esp32.io/i2c"
 
+DEVICE_DOMAIN = "hardware.kube32.io/"
+_DEVICE_NAMES = (
+    *("sd", "ipc", "tft-display", "keyboard", "speaker", "chip-temp", "microphone"),
+    *("touch", "led", "camera", "interact", "imu", "motor", "qr-scanner"),
+)
+DEVICES = tuple(DEVICE_DOMAIN + name for name in _DEVICE_NAMES)
+"""The resources that grant the use of a device in any version of kube32. They are not counted."""
+
 
 class Peripheral(NamedTuple):
     """A kind of peripheral.

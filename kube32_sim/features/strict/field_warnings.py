@@ -4,19 +4,19 @@
 """
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from functools import cache
 from typing import NamedTuple
 
-from kube32_sim.apimachinery.group_resources import DAEMONSETS, JOBS, NODES, PODS, REPLICA_SETS
-from kube32_sim.apimachinery.meta import get_labels, get_name, get_nested
+from kube32_sim.apimachinery.group_resources import DAEMONSETS, JOBS, PODS, REPLICA_SETS
+from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.output.terminal import format_names
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
-from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.apis.kube32 import modules
 from kube32_sim.apiserver.admission.plugins.pod_security import POD_TEMPLATE_PATHS
 from kube32_sim.apiserver.registry.write import KindHook, Write
 from kube32_sim.features.boards.hints import get_linux_option, uses_hardware
+from kube32_sim.features.boards.pod_targets import is_meant_for_board
 from kube32_sim.features.boards.pod_warnings import has_workload_owner
 from kube32_sim.features.strict.fields import (
     POD_SPEC,
@@ -124,7 +124,7 @@ class FieldCheck(NamedTuple):
         needs_board = runs_module or uses_hardware(spec)
         if resource in (DAEMONSETS, JOBS):
             spec["nodeName"] = None  # kube32's controllers drop it.
-        if not found or not self._is_meant_for_board(spec, needs_board=needs_board):
+        if not found or not is_meant_for_board(self.nodes, spec, needs_board=needs_board):
             return {}
         alternative = "" if needs_board else f", or use {get_linux_option(self.scheduler)} for Linux nodes"
         prefix = ".".join((*POD_TEMPLATE_PATHS.get(resource, ()), "spec."))
@@ -135,18 +135,6 @@ class FieldCheck(NamedTuple):
         if modules.get_image(pod).startswith("wasm://"):
             return True
         return self.strict and modules.find_module_source(pod, MODULE_NAMES).kind != "missing"
-
-    def _is_meant_for_board(self, spec: JsonObject, *, needs_board: bool) -> bool:
-        """Return whether a pod allows only boards or, if it `needs_board`, at least one.
-
-        If its `nodeName` or `nodeSelector` allows no node yet, all nodes count. An empty fleet counts as boards.
-        """
-        if isinstance(self.nodes, Sequence):
-            nodes = list(map(_summarize_node, self.nodes))
-        else:
-            nodes = [stored.summarize(_summarize_node) for stored in self.nodes.list_unordered(NODES)]
-        are_boards = [node.is_board for node in _select_nodes(nodes, spec) or nodes]
-        return all(are_boards) or (needs_board and any(are_boards))
 
 
 def format_warnings(messages: Mapping[str, str]) -> list[str]:
@@ -167,21 +155,3 @@ def _get_pod(resource: GroupResource, obj: JsonObject) -> JsonObject | None:
     if resource == PODS:
         return obj
     return get_nested(obj, ".".join(POD_TEMPLATE_PATHS[resource])) if resource in POD_TEMPLATE_PATHS else None
-
-
-class _Node(NamedTuple):
-    name: str
-    labels: Mapping[str, str]
-    is_board: bool
-
-
-def _summarize_node(node: JsonObject) -> _Node:
-    return _Node(get_name(node), get_labels(node), reports_free_resources(node))
-
-
-def _select_nodes(nodes: Iterable[_Node], spec: JsonObject) -> list[_Node]:
-    """Return the node that a pod names or, if it names none, the nodes that match its nodeSelector."""
-    if name := spec.get("nodeName"):
-        return [node for node in nodes if node.name == name]
-    selector = (spec.get("nodeSelector") or {}).items()
-    return [node for node in nodes if selector <= node.labels.items()]

@@ -31,9 +31,9 @@ from kube32_sim.apimachinery.meta import get_nested, list_or_empty
 from kube32_sim.apimachinery.quantity import NANO, is_quantity, parse_amount, parse_nanos
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.kube32.local_claims import CARD_CLASS, DEFAULT_CLASS
-from kube32_sim.apis.kube32.peripherals import PERIPHERALS, PSRAM, find_counted_resource, list_spellings
+from kube32_sim.apis.kube32.peripherals import DEVICE_DOMAIN, PERIPHERALS, PSRAM, find_counted_resource, list_spellings
 from kube32_sim.apiserver.admission.plugins.pod_security import POD_TEMPLATE_PATHS
-from kube32_sim.features.strict.fields import DEVICE_DOMAIN, find_unrequested_hardware, resolve_alias
+from kube32_sim.features.strict.fields import find_unrequested_hardware, resolve_alias
 
 type Finder = Callable[[JsonObject], Iterable[str]]
 

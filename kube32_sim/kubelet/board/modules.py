@@ -4,6 +4,7 @@ from base64 import b64decode
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.kube32 import modules, node_files
+from kube32_sim.apis.kube32.wasm import read_interface
 from kube32_sim.client import BLOBS, Client, find_object
 from kube32_sim.kubelet.interface import StartProblems
 from kube32_sim.kubelet.node_types import Chip
@@ -25,7 +26,7 @@ async def load_module(
         error = modules.find_embedded_error(
             pod, least_memory=facts.least_memory, has_entry_point=facts.has_entry_point, has_psram=bool(chip.psram)
         )
-        return StartProblems(start_error=error)
+        return StartProblems(start_error=error, lacks_handler=not facts.has_handler)
     blob_names: list[str] = []
     if source.kind == "inline":
         blob_names = [source.name]
@@ -39,8 +40,10 @@ async def load_module(
     if source.kind == "missing" or None in parts:
         return _fail_pull(modules.explain_missing_module(image, source, embedded))
     module = b"".join(b64decode(part.get("data", "")) for part in parts if part is not None)
+    error = modules.find_load_error(module, has_psram=bool(chip.psram))
     return StartProblems(
-        start_error=modules.find_load_error(module, has_psram=bool(chip.psram)),
+        start_error=error,
+        lacks_handler=not error and modules.HANDLER not in read_interface(module).exports,
         card_module_size=len(module) if source.kind == "card" else 0,
     )
 

@@ -85,7 +85,10 @@ class BoardPlatform(Platform):
         """Do nothing, because a board reads a pod's spec only when it starts the container."""
 
     async def prepare_pod(self, worker: PodWorker, context: NodeContext) -> None:
-        """Do nothing, because a board attaches no volumes."""
+        """Load the module of a restored pod again, because its probes depend on it. A board attaches no volumes."""
+        is_unknown = worker.entry.state is not None and worker.runtime.record.lacks_handler is None
+        if self._rules.loads_modules and self.runtime_features.runs_probes and is_unknown:
+            await self._load_module(worker, context)
 
     def needs_start_check(self, worker: PodWorker, state: PodState) -> bool:
         # A board admits a pod again before every restart, so `admit_at` already covers all the checks that are needed.
@@ -96,12 +99,18 @@ class BoardPlatform(Platform):
 
     async def check_start(self, worker: PodWorker, context: NodeContext) -> StartProblems:
         config_errors = await check_environment(worker.runtime, self.get_effective_pod(worker.pod))
-        if not self._rules.loads_modules or self._node_type.chip is None:
+        if not self._rules.loads_modules:
             return StartProblems(config_errors=config_errors)
-        problems = await load_module(
-            context.client, worker.pod, context.name, self._node_type.chip, self._rules.firmware.modules
-        )
+        problems = await self._load_module(worker, context)
         return problems._replace(config_errors=config_errors)
+
+    async def _load_module(self, worker: PodWorker, context: NodeContext) -> StartProblems:
+        chip = self._node_type.chip
+        if chip is None:
+            return StartProblems()
+        problems = await load_module(context.client, worker.pod, context.name, chip, self._rules.firmware.modules)
+        worker.runtime.record.lacks_handler = problems.lacks_handler
+        return problems
 
     def evict(self, worker: PodWorker, context: NodeContext, now: float) -> None:
         """Do nothing, because a board does not evict pods."""

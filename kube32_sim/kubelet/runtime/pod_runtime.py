@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple, Protocol
 from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.kube32.modules import HANDLER
 from kube32_sim.apis.sim.annotations import LOG, is_job_or_hook_pod
 from kube32_sim.apis.sim.container_behaviors import AttemptBehavior, ContainerBehavior, ImagePull
 from kube32_sim.client import Client
@@ -60,6 +61,7 @@ MAX_POD_TERMINATION_MESSAGES_LENGTH = 12 << 10  # Upstream divides this evenly b
 
 LOG_CHECK_BYTES = 64 << 10  # how much a log grows between two checks of the pod's disk usage
 _NO_RUN = AttemptBehavior()
+_NO_HANDLER = ProbeResult(success=False, output=f"the module does not export {HANDLER}")
 
 
 class SharedRuntime(Protocol):
@@ -298,6 +300,8 @@ class PodRuntime:
         behavior = self._consult_behavior(name)
         if behavior is not None and kind in behavior.probes:
             return ProbeResult(behavior.probes[kind], f"{behavior.display_name} sets probes.{kind} to false")
+        if self.record.lacks_handler and self._get_record(attempt).local_rule is None:
+            return _NO_HANDLER
         command = (spec[f"{kind}Probe"].get("exec") or {}).get("command")
         if not command:
             return self.ports.answer_probe(self._get_record(attempt), kind, has_started=running is not None)

@@ -118,6 +118,7 @@ class PodRecord:
         pod_ip: The pod's address, or "" until the kubelet has assigned one.
         environment_sources: The data that the kubelet read when it last checked the containers' variables.
         start_failures: The containers that could not start when the kubelet last checked, by name.
+        lacks_handler: The module that a board has loaded cannot answer probes. None if it has loaded none.
         synced_at: The Unix time of the latest sync of the volumes that was not a periodic one.
         held_sources: The mounted objects whose changes the volumes may not show yet.
         earlier_failures: How many pods of the pod's Job had failed before it, or None until that matters.
@@ -132,6 +133,7 @@ class PodRecord:
     pod_ip: str = ""
     environment_sources: EnvironmentSources | None = None
     start_failures: Mapping[str, StartFailure] | None = None
+    lacks_handler: bool | None = None
     synced_at: float = 0.0
     held_sources: Mapping[SourceKey, HeldSource] = field(default_factory=lambda: _EMPTY)
     earlier_failures: int | None = None

@@ -90,6 +90,7 @@ CHECKED_ELSEWHERE = {
     "shows that this board runs kube32": ("baseline",),
     "still reports the same allocatable memory": ("baseline",),
     "which kube32 0.1.0 does not provide": EARLY,
+    "so on a board every probe fails": LATE,
 }
 FIELD_TEXTS = {
     "gives a pod no host name": EARLY,

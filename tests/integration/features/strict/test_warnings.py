@@ -58,8 +58,9 @@ async def test_manifest_that_behaves_differently_on_a_board_gets_a_warning(api):
 
 @without_strict
 async def test_manifests_get_no_warning_without_strict(api):
-    for obj, _ in MISTAKES:
-        assert await create_and_get_warning(api, obj) == ""
+    for obj, text in MISTAKES:
+        if "no entry point" not in text:  # A release warns about that in either mode.
+            assert await create_and_get_warning(api, obj) == ""
 
 
 @without_strict
