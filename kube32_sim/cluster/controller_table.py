@@ -44,6 +44,7 @@ from kube32_sim.apimachinery.group_resources import (
     VOLUME_ATTRIBUTES_CLASSES,
     VOLUMES,
 )
+from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.core.node_ttl import has_sufficient_ttl
 from kube32_sim.apis.core.taints import UNREACHABLE
 from kube32_sim.apis.csi import MIGRATED_SOURCES
@@ -152,8 +153,17 @@ def _create_firmware_rollout(context: ControllerContext) -> Controller:
 
 
 def _create_garbage_collector(context: ControllerContext) -> Controller:
-    served = get_served_api(get_firmware(context.options.firmware))
-    follows_owner = served.is_deleted_with_owner if context.options.strict else None
+    options = context.options
+    served = get_served_api(get_firmware(options.firmware))
+    has_second_owners = options.traits.workloads.adds_deployment_as_owner
+
+    def follows_owner(dependent: GroupResource, reference: JsonObject) -> bool:
+        if options.strict:
+            return served.is_deleted_with_owner(dependent, reference["kind"])
+        # Only here can a client delete a Deployment's ReplicaSet. The pods' second owner must not keep them.
+        is_second_owner = dependent == PODS and reference["kind"] == "Deployment" and not reference.get("controller")
+        return not (has_second_owners and is_second_owner)
+
     return GarbageCollector(context.store, context.table, context.computed_resources, follows_owner=follows_owner)
 
 

@@ -66,14 +66,14 @@ class GarbageCollector(AllResourcesController):
         table: ResourceTable,
         computed: Iterable[tuple[str, str]] = (),
         *,
-        follows_owner: Callable[[GroupResource, str], bool] | None = None,
+        follows_owner: Callable[[GroupResource, JsonObject], bool] | None = None,
     ) -> None:
         """Create the collector.
 
         Args:
             computed: The read-only group-resources, whose objects are never collected.
-            follows_owner: Takes a dependent's resource and its owner's kind. If it returns False, that reference is
-                ignored.
+            follows_owner: Takes a dependent's resource and one of its owner references. If it returns False, that
+                reference is ignored.
         """
         self._follows_owner = follows_owner
         self._computed = frozenset(computed)
@@ -217,7 +217,7 @@ class GarbageCollector(AllResourcesController):
     def _attempt_to_delete(self, stored: StoredObject, resource_type: ResourceType) -> Iterator[Action]:
         owners = ClassifiedOwners()
         for reference in _get_owner_references(stored):
-            if self._follows_owner is None or self._follows_owner(stored.group_resource, reference["kind"]):
+            if self._follows_owner is None or self._follows_owner(stored.group_resource, reference):
                 self._classify_reference(stored, resource_type, reference, owners)
         for owner in owners.invalid_namespace:
             yield _build_invalid_namespace_event(stored, resource_type, owner)

@@ -4,9 +4,10 @@ Follows `pkg/controller/replicaset` and `pkg/controller/replication` of Kubernet
 """
 
 from collections import Counter
-from collections.abc import Iterable
-from dataclasses import dataclass, replace
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
 
+from kube32_controllers.common.util.backoff import REPLICA_DELAYS, Backoffs, compute_backoff_from_kept_pods
 from kube32_controllers.common.util.ownership import MIN_AGE, PodSetController, is_controlled_by
 from kube32_controllers.common.util.pod_control import (
     BURST,
@@ -21,42 +22,19 @@ from kube32_controllers.common.util.pod_control import (
 from kube32_controllers.common.util.pod_states import PodState
 from kube32_controllers.common.util.pod_summaries import WorkloadPod, list_available_times
 from kube32_controllers.common.util.status import build_status_patch
-from kube32_controllers.upstream.deployment.replica_sets import compute_max_total_replicas
+from kube32_controllers.upstream.deployment.replica_sets import compute_max_total_replicas, has_current_template
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.apimachinery.meta import get_controller_of, get_namespaced_name, omit_fields
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
 from kube32_sim.apis.core.pod.state import is_active, is_terminating
-from kube32_sim.client import DEPLOYMENTS, REPLICA_SETS, REPLICATION_CONTROLLERS, Resource
+from kube32_sim.client import DEPLOYMENTS, PODS, REPLICA_SETS, REPLICATION_CONTROLLERS, Resource
 from kube32_sim.client.runtime.controller import Action, Lister, Patch, ReconcileResult, build_object_reference
 from kube32_sim.client.runtime.groups import Groups
 from kube32_sim.options import UPSTREAM_WORKLOADS, WorkloadRules
 
 REPLICA_FAILURE = "ReplicaFailure"  # condition type, set while the API rejects pod creations or deletions
-MAX_BACKOFF = 300  # seconds
 _PHASE_ORDER = {"Unknown": 1, "Running": 2}
-# The seconds for which a finished pod stays, under `WorkloadRules.deletes_finished_replicas`.
-FIRST_RETRY_DELAY = 2.0
-MAX_RETRY_DELAY = 60.0
-
-
-@dataclass(slots=True)
-class _RetryBackoff:
-    """The delay before a ReplicaSet replaces finished pods. It cannot be derived from them, because it deletes them."""
-
-    generation: tuple[str, int]  # with the ReplicaSet's UID
-    delay: float = FIRST_RETRY_DELAY
-    retry_at: float | None = None
-
-    def take_turn(self, now: float) -> bool:
-        """Start the delay unless it is running, and return whether it has ended. The next one is then twice as long."""
-        if self.retry_at is None:
-            self.retry_at = now + self.delay
-        if now < self.retry_at:
-            return False
-        self.retry_at = None
-        self.delay = min(MAX_RETRY_DELAY, 2 * self.delay)
-        return True
 
 
 class ReplicaSetController(PodSetController):
@@ -70,8 +48,10 @@ class ReplicaSetController(PodSetController):
     def __init__(self, rules: WorkloadRules = UPSTREAM_WORKLOADS) -> None:
         super().__init__()
         self._rules = rules
-        self._backoffs: dict[str, _RetryBackoff] = {}
-        self._follows_deployment = rules.counts_terminating_pods or rules.freezes_paused_deployments
+        self._backoffs: dict[str, Backoffs[tuple[str, int]]] = {}  # A place is a ReplicaSet's UID and generation.
+        self._follows_deployment = (
+            rules.counts_terminating_pods or rules.freezes_paused_deployments or rules.creates_only_current_pods
+        )
         if self._follows_deployment:
             self.watches += (DEPLOYMENTS,)
 
@@ -80,7 +60,12 @@ class ReplicaSetController(PodSetController):
             return super().map_to_keys(resource, obj, lister)
         # The Deployment also changes when a pod of another of its ReplicaSets is gone, because its status counts them.
         replica_sets = lister.list_owned(self.resource, obj["metadata"]["uid"])
-        return [get_namespaced_name(item) for item in replica_sets if item["spec"]["replicas"]]
+        return [
+            get_namespaced_name(item)
+            for item in replica_sets
+            # A ReplicaSet that was scaled to 0 during a pause still has its pods.
+            if item["spec"]["replicas"] or lister.select_owned(PODS, item["metadata"]["uid"])
+        ]
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         owner = get_workload(self.resource, key, lister)
@@ -114,17 +99,20 @@ class ReplicaSetController(PodSetController):
         deployment = _find_deployment(owner, lister) if self._follows_deployment else None
         if self._rules.freezes_paused_deployments and deployment and deployment["spec"].get("paused"):
             return [], None
+        may_be_outdated = missing > 0 and self._rules.creates_only_current_pods
+        if may_be_outdated and deployment and not has_current_template(owner, deployment):
+            missing = 0  # The Deployment gives these places to its new ReplicaSet.
         active = pods.count(lambda pod: pod.is_active)
         actions: list[Action] = []
         delayed = 0
         retry_at = None
         if self._rules.deletes_finished_replicas:
             finished = self._select_finished(pods)
-            retry_at = self._compute_retry_time(owner, pods, is_needed=bool(finished) and missing > 0, now=now)
+            retry_at = self._hold_finished_pods(owner, pods, finished if missing > 0 else (), now)
             delayed = 0 if retry_at is None else min(len(finished), missing)
             actions += self._plan_pod_deletions(owner, "Finished", active, finished[delayed:][:BURST])
         elif missing > 0:
-            delayed, retry_at = _compute_replacement_backoff(self._select_finished(pods), now)
+            delayed, retry_at = compute_backoff_from_kept_pods(self._select_finished(pods), now)
         if missing > 0:
             unbound = pods.count(lambda pod: pod.is_active and not pod.is_bound)
             budget = compute_creation_budget(owner, owner["spec"]["replicas"], pods=active, unbound=unbound)
@@ -149,22 +137,19 @@ class ReplicaSetController(PodSetController):
     def _select_finished(self, pods: Groups[PodState]) -> list[WorkloadPod]:
         return self.select_pods(pods, lambda pod: pod.is_finished and not pod.is_terminating)
 
-    def _compute_retry_time(
-        self, owner: JsonObject, pods: Groups[PodState], *, is_needed: bool, now: float
+    def _hold_finished_pods(
+        self, owner: JsonObject, pods: Groups[PodState], held: Sequence[WorkloadPod], now: float
     ) -> float | None:
-        """Return until when finished pods keep their places, or None if they do not. This advances the backoff."""
+        """Return until when the finished pods in `held` keep their places, or None if they do not."""
         key = get_namespaced_name(owner)
-        if not is_needed:
+        if not held:
             if pods.count(lambda pod: pod.is_active and pod.is_available) >= owner["spec"]["replicas"]:
                 self._backoffs.pop(key, None)
-            elif key in self._backoffs:
-                self._backoffs[key].retry_at = None
             return None
         generation = owner["metadata"]["uid"], owner["metadata"].get("generation", 0)
-        backoff = self._backoffs.get(key)
-        if backoff is None or backoff.generation != generation:
-            backoff = self._backoffs[key] = _RetryBackoff(generation)
-        return None if backoff.take_turn(now) else backoff.retry_at
+        backoffs = self._backoffs.setdefault(key, Backoffs(REPLICA_DELAYS))
+        backoffs.retain(lambda place: place == generation)
+        return backoffs.hold(generation, held, now)
 
     def _count_free_places(self, owner: JsonObject, deployment: JsonObject | None, lister: Lister, now: float) -> int:
         """Return how many more pods may exist, given that a terminating pod still holds its board's memory and pins."""
@@ -326,17 +311,3 @@ def _find_deployment(replica_set: JsonObject, lister: Lister) -> JsonObject | No
 
 def _filter_active(pods: Iterable[WorkloadPod]) -> list[WorkloadPod]:
     return [pod for pod in pods if not pod.is_terminating and not pod.is_finished]
-
-
-def _compute_replacement_backoff(finished: Iterable[WorkloadPod], now: float) -> tuple[int, float | None]:
-    """Return how many replacements for finished pods must be delayed, and the Unix time at which the delay ends.
-
-    Return (0, None) if there is no backoff. Kubernetes relies on its client's rate limit instead, but without a
-    backoff, a kubelet that rejects every pod would stall a virtual clock.
-    """
-    attempts = Counter(pod.created for pod in finished)
-    if not attempts:
-        return 0, None
-    latest = max(attempts)
-    retry_at = latest + min(MAX_BACKOFF, 2 ** (len(attempts) - 1))
-    return (attempts[latest], retry_at) if now < retry_at else (0, None)

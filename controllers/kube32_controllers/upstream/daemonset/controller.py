@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import NamedTuple
 
+from kube32_controllers.common.util.backoff import TIED_POD_DELAYS, Backoffs
 from kube32_controllers.common.util.daemons import (
     COMPONENT,
     HASH_LABEL,
@@ -70,10 +71,12 @@ class NodeBackoff:
 
     Attributes:
         failures: Maps a node name to the time of the last deletion of a finished pod and the delay before the next.
+        held: Replaces `failures` under `WorkloadRules.deletes_finished_replicas`. A place is a node and a revision.
         creations: Maps a node name to the number of attempts to create a pod during the Unix second `second`.
     """
 
     failures: dict[str, tuple[float, float]] = field(default_factory=dict)
+    held: Backoffs[tuple[str, str]] = field(default_factory=lambda: Backoffs(TIED_POD_DELAYS))
     creations: Counter[str] = field(default_factory=Counter)
     second: int = 0
 
@@ -166,6 +169,7 @@ class _DaemonSetSync:
 
     def run(self) -> ReconcileResult:
         self._backoff.expire(self._now)
+        self._backoff.held.retain(lambda place: self._is_failing(*place))
         for node, pods in self._pods.items():
             # Nearly every node of a large DaemonSet has the one pod that it should have.
             if len(pods) != 1 or pods[0].is_terminating or pods[0].is_finished or node not in self._matching:
@@ -189,7 +193,10 @@ class _DaemonSetSync:
             self._to_delete += ((pod, "NotWanted") for pod in remaining)
             return
         for pod in (pod for pod in remaining if pod.is_finished):
-            self._delete_after_backoff(node, pod)
+            if self._rules.deletes_finished_replicas:
+                self._delete_unless_held(node, pod)
+            else:
+                self._delete_after_backoff(node, pod)
         # Without surge, a node never has two pods, so a replacement also waits for a terminating pod.
         blocking = remaining if self._max_surge else pods
         if self._matching[node] and not blocking:
@@ -203,6 +210,19 @@ class _DaemonSetSync:
             if new and old and (not old[0].is_ready or new[0].name in self._available):
                 self._to_delete.append((old[0], "OldTemplate"))
         self._to_delete += ((pod, "TooMany") for pod in surplus)
+
+    def _is_failing(self, node: str, revision_hash: str) -> bool:
+        pods = [pod for pod in self._pods.get(node, ()) if not pod.is_finished]
+        has_recovered = any(pod.name in self._updated and pod.name in self._available for pod in pods)
+        return revision_hash == self._hash and node in self._matching and not has_recovered
+
+    def _delete_unless_held(self, node: str, pod: WorkloadPod) -> None:
+        """Queue the deletion of a finished pod, unless it has failed with the current template a short time ago."""
+        would_fail_again = pod.phase == "Failed" and pod.name in self._updated
+        if would_fail_again and (end := self._backoff.held.hold((node, self._hash), [pod], self._now)):
+            self._due.append(end)
+        else:
+            self._to_delete.append((pod, "Finished"))
 
     def _delete_after_backoff(self, node: str, pod: WorkloadPod) -> None:
         since, delay = self._backoff.failures.get(node, (0.0, 0.5))  # doubled below, so the first delay is 1s
@@ -287,7 +307,7 @@ class _DaemonSetSync:
             counted = {
                 node: bound
                 for node, pods in counted.items()
-                if (bound := [pod for pod in pods if pod.node and not pod.is_terminating])
+                if (bound := [pod for pod in pods if pod.node and not pod.is_terminating and not pod.is_finished])
             }
         oldest = [pods[0] for node in self._desired if (pods := counted.get(node))]
         names = {pod.name for pod in oldest}

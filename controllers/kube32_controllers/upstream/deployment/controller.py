@@ -111,7 +111,7 @@ class _DeploymentSync:
         if paused and self._rules.freezes_paused_deployments:
             status.count_replicas(new, self._all)
             return self._build_result([])
-        if paused or scaling.was_scaled(deployment, self._all):  # Scaling takes precedence over the rollout.
+        if paused or self._scales_before_rolling_out():
             status.count_replicas(new, self._all)
             sizes = scaling.compute_scaled_sizes(deployment, new, self._all)
             actions = list(self._plan_scaling(sizes, rollout=False))
@@ -127,6 +127,14 @@ class _DeploymentSync:
         if status.is_complete:
             actions += self._plan_history_cleanup()
         return self._build_result(actions, requeue_at=status.times_out_at)
+
+    def _scales_before_rolling_out(self) -> bool:
+        """Return whether `spec.replicas` has changed, and the existing ReplicaSets must follow it first."""
+        if not scaling.was_scaled(self._deployment, self._all):
+            return False
+        # Where old ReplicaSets may not grow, the steps of the rollout lead to the new size.
+        is_rolling_out = self._new is None or sum_desired_replicas(*self._old) > 0
+        return not (is_rolling_out and self._rules.creates_only_current_pods)
 
     def _build_result(self, actions: list[Action], requeue_at: float | None = None) -> ReconcileResult:
         patch = self._build_status_patch(self._status, self._new)

@@ -39,10 +39,15 @@ def get_revision(replica_set: JsonObject) -> int:
     return parse_int_annotation(replica_set, REVISION) or 0
 
 
+def has_current_status(replica_set: JsonObject) -> bool:
+    """Return whether a ReplicaSet's controller has seen its latest spec."""
+    return bool(sum_status_field("observedGeneration", replica_set) >= replica_set["metadata"].get("generation", 0))
+
+
 def is_scaled_to_zero(replica_set: JsonObject) -> bool:
     """Return whether a ReplicaSet's status is up to date and both `spec.replicas` and `status.replicas` are 0."""
-    observed = sum_status_field("observedGeneration", replica_set) >= replica_set["metadata"].get("generation", 0)
-    return bool(observed and not sum_desired_replicas(replica_set) and not sum_status_field("replicas", replica_set))
+    is_empty = not sum_desired_replicas(replica_set) and not sum_status_field("replicas", replica_set)
+    return is_empty and has_current_status(replica_set)
 
 
 def uses_recreate_strategy(deployment: JsonObject) -> bool:
@@ -79,6 +84,10 @@ def strip_hash_label(template: JsonObject) -> JsonObject:
     metadata = template.get("metadata") or {}
     labels = {key: value for key, value in (metadata.get("labels") or {}).items() if key != HASH_LABEL}
     return {**template, "metadata": {**metadata, "labels": labels}}
+
+
+def has_current_template(replica_set: JsonObject, deployment: JsonObject) -> bool:
+    return strip_hash_label(replica_set["spec"]["template"]) == strip_hash_label(deployment["spec"]["template"])
 
 
 def compute_current_hash(deployment: JsonObject) -> str:

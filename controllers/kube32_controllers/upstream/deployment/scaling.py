@@ -10,6 +10,7 @@ from kube32_controllers.upstream.deployment.replica_sets import (
     MAX_REPLICAS,
     compute_max_total_replicas,
     compute_min_available,
+    has_current_status,
     is_scaled_to_zero,
     sum_desired_replicas,
     sum_status_field,
@@ -49,6 +50,8 @@ def compute_rollout_sizes(
     """Return the new replica counts of the ReplicaSets that the next rollout step resizes, by name."""
     if new is None or waits_for_old_pods(deployment, old):
         return {get_name(item): 0 for item in old if sum_desired_replicas(item)}
+    if rules.creates_only_current_pods and (shrunk := _give_up_lost_pods(old)):
+        return shrunk
     size = compute_new_replica_set_size(deployment, sum_desired_replicas(new), old)
     if size != sum_desired_replicas(new):
         return {get_name(new): size}
@@ -68,6 +71,15 @@ def compute_rollout_sizes(
             sizes[name] -= removed
             budget -= removed
     return {name: size for name, size in sizes.items() if size != before[name]}
+
+
+def _give_up_lost_pods(old: Sequence[JsonObject]) -> Sizes:
+    """Return the number of remaining pods for each old ReplicaSet that has fewer than it wants."""
+    return {
+        get_name(item): remaining
+        for item in old
+        if (remaining := sum_status_field("replicas", item)) < sum_desired_replicas(item) and has_current_status(item)
+    }
 
 
 def _count_available_pods(replica_set: JsonObject) -> int:

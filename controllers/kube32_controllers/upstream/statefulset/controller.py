@@ -7,7 +7,9 @@ of Kubernetes 1.36.
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from itertools import islice
+from typing import NamedTuple
 
+from kube32_controllers.common.util.backoff import TIED_POD_DELAYS, Backoffs
 from kube32_controllers.common.util.history import RevisionHistory, get_revision_template
 from kube32_controllers.common.util.metadata import build_metadata_patch
 from kube32_controllers.common.util.ownership import MIN_AGE, PodSetController, is_controlled_by
@@ -20,6 +22,7 @@ from kube32_controllers.common.util.pod_control import (
 )
 from kube32_controllers.common.util.pod_summaries import WorkloadPod, list_available_times
 from kube32_controllers.common.util.status import build_status_patch
+from kube32_controllers.upstream.statefulset import claim_origin
 from kube32_controllers.upstream.statefulset.identity import (
     build_claim,
     build_claim_owner_references,
@@ -31,8 +34,8 @@ from kube32_controllers.upstream.statefulset.identity import (
     get_revision,
     split_name_and_ordinal,
 )
-from kube32_controllers.upstream.statefulset.members import Members
-from kube32_sim.apimachinery.meta import get_controller_of, get_name
+from kube32_controllers.upstream.statefulset.members import Members, MemberState
+from kube32_sim.apimachinery.meta import get_annotations, get_controller_of, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
 from kube32_sim.apis.core.pod.state import is_terminating
@@ -52,6 +55,14 @@ from kube32_sim.options import UPSTREAM_WORKLOADS, WorkloadRules
 COMPONENT = "statefulset-controller"
 
 
+class _Place(NamedTuple):
+    """What the pods that fail one after another have in common."""
+
+    owner_uid: str
+    ordinal: int
+    revision: str
+
+
 class StatefulSetController(PodSetController):
     """Reconciles StatefulSets when they or their pods, claims or revisions change."""
 
@@ -63,6 +74,7 @@ class StatefulSetController(PodSetController):
     def __init__(self, rules: WorkloadRules = UPSTREAM_WORKLOADS) -> None:
         super().__init__()
         self._rules = rules
+        self._backoffs: dict[str, Backoffs[_Place]] = {}
         self.watches = (*self.watches, CLAIMS, CONTROLLER_REVISIONS)
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
@@ -80,6 +92,7 @@ class StatefulSetController(PodSetController):
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         owner = get_workload(STATEFUL_SETS, key, lister)
         if owner is None:
+            self._backoffs.pop(key, None)
             return ReconcileResult()
         name = owner["metadata"]["name"]
         unselected = self.select_pods(self.group_pods(owner, lister, now), lambda pod: not pod.is_selected)
@@ -92,7 +105,10 @@ class StatefulSetController(PodSetController):
         if actions := history.sync():
             return ReconcileResult(tuple(actions))
         members = Members(owner, self.build_classifier(owner, now), lister)
-        sync = _StatefulSetSync(owner, members, history, lister, now, rules=self._rules)
+        if self._rules.checks_existing_claims and (patches := tuple(_mark_own_claims(owner, members))):
+            return ReconcileResult(patches)
+        backoffs = self._backoffs.setdefault(key, Backoffs(TIED_POD_DELAYS))
+        sync = _StatefulSetSync(owner, members, history, lister, now, rules=self._rules, backoffs=backoffs)
         return self.pace_replacements(owner, sync.run(), now)
 
 
@@ -108,8 +124,11 @@ class _StatefulSetSync:
         now: float,
         *,
         rules: WorkloadRules,
+        backoffs: Backoffs[_Place],
     ) -> None:
         self._rules = rules
+        self._backoffs = backoffs
+        self._backoff_ends: list[float] = []
         self._owner = owner
         self._pods = pods
         self._history = history
@@ -136,6 +155,7 @@ class _StatefulSetSync:
         self._current = current if "spec" in self._templates.get(current, ()) else self._update
 
     def run(self) -> ReconcileResult:
+        self._backoffs.retain(self._is_failing)
         status = self._build_status_patch()
         actions: list[Action] = [status] if status.patch else []
         if not is_terminating(self._owner):
@@ -146,7 +166,25 @@ class _StatefulSetSync:
             actions += self._history.truncate(lambda revision: revision["metadata"]["name"] in live)
         due = list_available_times(self._unhealthy.values(), self._min_ready)
         due += [pod.created + MIN_AGE for pod in self._unhealthy.values() if pod.is_finished]
-        return ReconcileResult(tuple(actions), find_earliest_after(self._now, due))
+        return ReconcileResult(tuple(actions), find_earliest_after(self._now, [*due, *self._backoff_ends]))
+
+    def _get_place(self, ordinal: int) -> _Place:
+        return _Place(self._owner["metadata"]["uid"], ordinal, self._select_revision(ordinal))
+
+    def _is_failing(self, place: _Place) -> bool:
+        ordinal = place.ordinal
+        has_recovered = ordinal in self._pods and ordinal not in self._unhealthy
+        return ordinal in self._ordinals and not has_recovered and place == self._get_place(ordinal)
+
+    def _select_revision(self, ordinal: int) -> str:
+        """Return the revision of an ordinal's next pod, which is the old one until the rolling update reaches it."""
+        if not self._rolling:
+            return self._update
+        held = self._partition
+        if held is None:
+            # A controller that replaces unready outdated pods would delete a pod of the old revision at once.
+            held = 0 if self._rules.replaces_unready_outdated_pods else self._status.get("currentReplicas", 0)
+        return self._current if ordinal < self._ordinals.start + held else self._update
 
     def _find_first_unhealthy_ordinal(self) -> int | None:
         """Return the lowest desired ordinal whose pod is missing or not healthy."""
@@ -172,7 +210,8 @@ class _StatefulSetSync:
             return self._plan_rolling_update()
         highest, *lower = self._condemned
         # As upstream does, delete an unhealthy pod only if it is the lowest unhealthy one.
-        if highest not in self._unhealthy or self._unhealthy.keys().isdisjoint(lower):
+        must_wait = highest in self._unhealthy and not self._unhealthy.keys().isdisjoint(lower)
+        if not must_wait or self._rules.replaces_unready_outdated_pods:
             return self._scale_down(highest)
         return ()
 
@@ -209,10 +248,19 @@ class _StatefulSetSync:
     def _delete_if_hopeless(self, ordinal: int) -> Iterator[Action]:
         """Yield the deletion of a pod that is not healthy, if the controller does not wait for it to recover."""
         pod = self._pods[ordinal]
-        if pod.is_finished and pod.created + MIN_AGE <= self._now:
+        if pod.is_finished and (end := self._hold_finished_pod(ordinal)):
+            self._backoff_ends.append(end)
+        elif pod.is_finished and pod.created + MIN_AGE <= self._now:
             yield from self._plan_pod_deletion(ordinal, "Finished", "recreates pods that have finished")
         elif self._rules.replaces_unready_outdated_pods and not pod.is_ready and self._awaits_update(ordinal):
             yield from self._plan_pod_deletion(ordinal, "OldTemplate", "has a new pod template")
+
+    def _hold_finished_pod(self, ordinal: int) -> float | None:
+        """Return when the backoff of a finished pod ends. There is none if its successor gets another template."""
+        pod, place = self._pods[ordinal], self._get_place(ordinal)
+        if not self._rules.deletes_finished_replicas or pod.is_terminating or get_revision(pod) != place.revision:
+            return None
+        return self._backoffs.hold(place, [pod], self._now)
 
     def _awaits_update(self, ordinal: int) -> bool:
         is_in_rollout = self._rolling and ordinal in self._ordinals[self._partition :]
@@ -243,9 +291,9 @@ class _StatefulSetSync:
             return [replace(failed, message=failed.message.format(error=error))]
         if self._lister.get(PODS, self._namespace, name) or any(map(_is_owned_by_pod, existing)):
             return []
-        # A pod that the rolling update has not reached is recreated from the old template.
-        held = self._status.get("currentReplicas", 0) if self._partition is None else self._partition
-        revision = self._current if self._rolling and ordinal < self._ordinals.start + held else self._update
+        if self._rules.checks_existing_claims:
+            rejection = next(self._iter_claim_mismatches(name), rejection)
+        revision = self._select_revision(ordinal)
         pod = build_stateful_pod(self._owner, self._templates[revision], ordinal, revision)
         pod["metadata"]["name"] = name
         cause = self._build_cause(
@@ -253,6 +301,13 @@ class _StatefulSetSync:
         )
         create = Create(PODS, self._namespace, pod, succeeded, failed, rejection=rejection, cause=cause)
         return [create, *self._warn_about_foreign_claims(existing)]
+
+    def _iter_claim_mismatches(self, pod: str) -> Iterator[str]:
+        for volume, template in self._claim_templates.items():
+            claim = self._lister.get(CLAIMS, self._namespace, f"{volume}-{pod}")
+            origin = claim_origin.format_origin(self._owner, volume)
+            if claim and (mismatch := claim_origin.describe_mismatch(claim, template, origin)):
+                yield f"the existing claim {get_name(claim)} does not match, because {mismatch}"
 
     def _warn_about_foreign_claims(self, claims: Iterable[JsonObject]) -> Iterator[Emit]:
         """Yield an Event for each claim that the retention policy would delete, but that has another controller."""
@@ -277,7 +332,12 @@ class _StatefulSetSync:
                 _, pod_failed = self._build_events("Create", f"Pod {pod}")
                 message = pod_failed.message.replace("{error}", f"failed to create PVC {name}: {{error}}")
                 failures = failed, replace(pod_failed, message=message)
-                yield Create(CLAIMS, self._namespace, build_claim(self._owner, template, name), succeeded, failures)
+                claim = build_claim(self._owner, template, name)
+                if self._rules.checks_existing_claims:
+                    origin = claim_origin.format_origin(self._owner, volume)
+                    claim["metadata"]["annotations"] = {**get_annotations(claim), claim_origin.ORIGIN: origin}
+                    claim["metadata"]["labels"] |= build_identity_labels(*split_name_and_ordinal(pod))
+                yield Create(CLAIMS, self._namespace, claim, succeeded, failures)
 
     def _list_claims(self, pod: str) -> list[JsonObject]:
         names = (f"{volume}-{pod}" for volume in self._claim_templates)
@@ -308,15 +368,20 @@ class _StatefulSetSync:
 
     def _build_status_patch(self) -> Patch:
         pods = self._pods.groups
-        ready = pods.count(lambda state: state.pod.is_ready and not state.pod.is_finished)
+        counts_only_live = self._rules.counts_only_live_members
+
+        def is_counted(state: MemberState) -> bool:
+            return state.pod.is_active if counts_only_live else not state.pod.is_finished
 
         def count_revision(revision: str) -> int:
             return pods.count(lambda state: state.revision == revision and not state.pod.is_terminating)
 
+        ready = pods.count(lambda state: state.pod.is_ready and is_counted(state))
+        available = pods.count(lambda state: state.pod.is_available and is_counted(state))
         has_desired_count = len(pods) == len(self._ordinals)
-        all_ready = ready == len(pods)
         all_updated = count_revision(self._update) == len(pods)
-        is_complete = self._rolling and has_desired_count and all_ready and all_updated
+        has_settled = available == len(pods) if counts_only_live else self._rolling and ready == len(pods)
+        is_complete = has_desired_count and all_updated and has_settled
         current = self._update if is_complete else self._current
         return build_status_patch(
             STATEFUL_SETS,
@@ -324,7 +389,7 @@ class _StatefulSetSync:
             observedGeneration=self._owner["metadata"].get("generation"),
             replicas=len(pods),
             readyReplicas=ready or None,
-            availableReplicas=pods.count(lambda state: state.pod.is_available and not state.pod.is_finished),
+            availableReplicas=available,
             currentRevision=current,
             currentReplicas=count_revision(current) or None,
             updateRevision=self._update,
@@ -344,6 +409,14 @@ class _StatefulSetSync:
             Emit(about, "Normal", f"Successful{verb}", f"{prefix} {success}", COMPONENT),
             Emit(about, "Warning", f"Failed{verb}", f"{prefix} failed error: {{error}}", COMPONENT),
         )
+
+
+def _mark_own_claims(owner: JsonObject, members: Members) -> Iterator[Patch]:
+    """Yield the patches that give an origin to the StatefulSet's own claims, if its store or snapshot had none."""
+    for volume, ordinal, claim in members.iter_claims_without_origin():
+        if ordinal in members or claim_origin.was_created_by_controller(claim):
+            annotations = {claim_origin.ORIGIN: claim_origin.format_origin(owner, volume)}
+            yield build_metadata_patch(CLAIMS, claim, {"annotations": annotations})
 
 
 def _is_owned_by_pod(claim: JsonObject) -> bool:

@@ -9,6 +9,7 @@ import orjson
 from kube32_controllers.common.util.pod_control import get_pod_scope
 from kube32_controllers.common.util.pod_states import PodClassifier, PodState
 from kube32_controllers.common.util.pod_summaries import WorkloadPod
+from kube32_controllers.upstream.statefulset.claim_origin import ORIGIN
 from kube32_controllers.upstream.statefulset.identity import (
     build_claim_owner_references,
     build_identity_labels,
@@ -18,7 +19,7 @@ from kube32_controllers.upstream.statefulset.identity import (
     get_revision,
     split_name_and_ordinal,
 )
-from kube32_sim.apimachinery.meta import get_name
+from kube32_sim.apimachinery.meta import get_annotations, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import CLAIMS
 from kube32_sim.client.runtime.controller import Lister
@@ -57,15 +58,17 @@ class _MemberClassifier:
 
 
 class _ClaimState(NamedTuple):
-    """A claim's name without its ordinal, and its owner references as JSON."""
+    """A claim's name without its ordinal, its owner references as JSON, and whether it has `ORIGIN`."""
 
     prefix: str
     references: bytes
+    has_origin: bool
 
 
 def _summarize_claim(claim: JsonObject) -> _ClaimState:
     prefix, _ = split_name_and_ordinal(get_name(claim))
-    return _ClaimState(prefix, orjson.dumps(claim["metadata"].get("ownerReferences", []) if prefix else []))
+    references = claim["metadata"].get("ownerReferences", []) if prefix else []
+    return _ClaimState(prefix, orjson.dumps(references), has_origin=ORIGIN in get_annotations(claim))
 
 
 def _classify_claim(stored: StoredObject) -> _ClaimState:
@@ -113,9 +116,22 @@ class Members:
             return {ordinal: pod for ordinal, pod in self.select(lambda _: True).items() if ordinal in suspects}
         return pods
 
+    def iter_claims_without_origin(self) -> Iterator[tuple[str, int, JsonObject]]:
+        """Yield the volume, ordinal and object of each claim that has a member's name but lacks `ORIGIN`."""
+        volumes = self._index_volumes_by_claim_prefix()
+        if not volumes:
+            return
+        claims = self._lister.group(Scope(CLAIMS, self._namespace), _classify_claim)
+        for stored in claims.select(lambda claim: claim.prefix in volumes and not claim.has_origin):
+            prefix, ordinal = split_name_and_ordinal(stored.name)
+            yield volumes[prefix], ordinal, stored.get_object()
+
+    def _index_volumes_by_claim_prefix(self) -> dict[str, str]:
+        return {f"{volume}-{get_name(self._owner)}": volume for volume in get_claim_templates(self._owner)}
+
     def _iter_ordinals_of_misowned_claims(self) -> Iterator[int]:
         """Yield the ordinals of the claims whose owners would be wrong beside a desired pod."""
-        prefixes = {f"{volume}-{get_name(self._owner)}" for volume in get_claim_templates(self._owner)}
+        prefixes = self._index_volumes_by_claim_prefix()
         if not prefixes:
             return
         desired_pod = {"metadata": {"name": format_pod_name(self._owner, self._ordinals.start), "uid": ""}}
