@@ -4,11 +4,21 @@ import os
 import re
 from collections.abc import Iterable, Mapping
 
-CLUSTER_SELECTORS = re.compile(r"KUBERNETES_(SERVICE_.*|MASTER)|HELM_KUBE.*|K8S_AUTH_.*|KUBE_(CONFIG_PATHS?|HOST)")
-"""The variables with which in-cluster clients, Helm, Ansible and Terraform select a cluster despite $KUBECONFIG."""
-ISOLATED_VARIABLES = re.compile(f"{CLUSTER_SELECTORS.pattern}|KUBECONFIG|KUBECACHEDIR|KUBERC")
+_SELECTORS = r"KUBERNETES_(SERVICE_(HOST|PORT|PORT_.*)|MASTER)|HELM_KUBE.*|K8S_AUTH_.*|KUBE_(CONFIG_PATHS?|HOST)"
+ISOLATED_VARIABLES = re.compile(f"(?P<selector>{_SELECTORS})|KUBECONFIG|KUBECACHEDIR|KUBERC")
 """The variables that isolation sets or removes whenever the default cluster changes."""
 HOST = "127.0.0.1"
+
+
+def is_cluster_selector(name: str) -> bool:
+    """Return whether in-cluster clients, Helm, Ansible or Terraform prefer a variable to $KUBECONFIG."""
+    match = ISOLATED_VARIABLES.fullmatch(name)
+    return match is not None and match["selector"] is not None
+
+
+def get_variable(variables: Mapping[str, str], name: str, default: str = "") -> str:
+    """Return a variable without calling `get`, which tests often mock in `os.environ`."""
+    return variables[name] if name in variables else default
 
 
 def write_variables(names: Iterable[str], values: Mapping[str, str]) -> None:
@@ -29,7 +39,7 @@ def build_proxy_exemption(variables: Mapping[str, str]) -> dict[str, str]:
     """Return `no_proxy` in both spellings, with the hosts that the variables exempt and the simulator's address."""
     exemption = {}
     for name in ("no_proxy", "NO_PROXY"):
-        hosts = variables.get(name) or variables.get(name.swapcase(), "")
+        hosts = get_variable(variables, name) or get_variable(variables, name.swapcase())
         # Clients recognize "*" only if it stands alone.
         is_exempt = hosts == "*" or HOST in map(str.strip, hosts.split(","))
         exemption[name] = hosts if is_exempt else f"{hosts},{HOST}".lstrip(",")

@@ -59,6 +59,12 @@ def test_wheel_contains_every_file_of_both_packages() -> None:
     assert expected - {path.as_posix() for path in distribution("kube32-sim").files or ()} == set()
 
 
+@pytest.mark.skipif(sys.platform == "win32", reason="Windows has no wrappers")
+def test_launcher_of_the_wrappers_is_executable() -> None:
+    launcher = distribution("kube32-sim").locate_file("kube32_sim/testing/isolation/launcher.sh")
+    assert os.access(str(launcher), os.X_OK)
+
+
 def test_version_attribute_is_the_installed_version() -> None:
     assert __version__ == distribution("kube32-sim").version
 

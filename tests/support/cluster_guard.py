@@ -47,10 +47,11 @@ import pytest
 from kube32_sim.apimachinery.mock_defenses.unmocked import unmocked_os
 from kube32_sim.apimachinery.util.threads import THREAD_NAME
 from kube32_sim.client.kubeconfig import Access, write_kubeconfig
-from kube32_sim.testing.environment import CLUSTER_SELECTORS, HOST
+from kube32_sim.testing.environment import HOST, is_cluster_selector
 from kube32_sim.testing.isolation.defaults import set_kubeconfig_variable
 from kube32_sim.testing.isolation.guard import IsolationError, _list_paths
-from kube32_sim.testing.isolation.user_clusters import _read_urls, split_kubeconfigs
+from kube32_sim.testing.isolation.kubeconfig_files import read_urls
+from kube32_sim.testing.isolation.user_clusters import split_kubeconfigs
 from kube32_sim.testing.options import ISOLATE_SETTING, read_switch
 
 ADVICE = (
@@ -84,7 +85,7 @@ class ClusterGuard:
         self._user_files = {
             *glob(f"{directory}/*", include_hidden=True),
             # Subdirectories also hold caches and programs.
-            *filter(_read_urls, glob(f"{directory}/*/*", include_hidden=True)),
+            *filter(read_urls, glob(f"{directory}/*/*", include_hidden=True)),
             *map(os.path.realpath, split_kubeconfigs(environ.get("KUBECONFIG", ""))),
             *split_kubeconfigs(environ.get(_FILES_VARIABLE, "")),
         }
@@ -101,7 +102,7 @@ class ClusterGuard:
 
     def install(self) -> None:
         environ[_FILES_VARIABLE] = os.pathsep.join(self._user_files)
-        for name in filter(CLUSTER_SELECTORS.fullmatch, list(environ)):
+        for name in filter(is_cluster_selector, list(environ)):
             del environ[name]
         set_kubeconfig_variable(self._kubeconfig, pytest.MonkeyPatch())
         self._add_audit_hook()

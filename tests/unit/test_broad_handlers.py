@@ -30,7 +30,7 @@ REASONS = {
     # The user's code or files are involved.
     "kubelet/runtime/exec_functions.py": ["An `on_exec` function has failed.", "It has called `pytest.fail`."],
     "kubelet/runtime/scripts/runner.py": ["The user's script is reported as not simulated."],
-    "testing/isolation/user_clusters.py": ["A kubeconfig is invalid.", "One of its entries is invalid."],
+    "testing/isolation/kubeconfig_files.py": ["A kubeconfig is invalid.", "One of its entries is invalid."],
     "testing/shared_clock/programs.py": ["The user's program has failed, which fails the test."],
     # The outside world is involved.
     "storage/etcd/watcher.py": ["gRPC raises many types. `/readyz` fails until the watch works again."],

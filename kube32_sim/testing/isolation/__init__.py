@@ -1,10 +1,10 @@
 """Keep a pytest process away from the user's own clusters.
 
 This protects against mistakes, and is not a sandbox. `defaults` makes everything from which clients pick a cluster lead
-to the simulator. `user_clusters` decides which clusters are the user's, and `guard` keeps connections and subprocesses
-away from them. `wrappers` do that for the kubectl and Helm that a subprocess starts, and lead them to the simulator
-only for a test that is `asking` for it. `workers` does the same in the processes of multiprocessing. Isolation never
-ends, because threads, exit handlers and shared fixtures outlive a test.
+to the simulator. `user_clusters` decides from the `kubeconfig_files` which clusters are the user's, and `guard` keeps
+connections and subprocesses away from them. `wrappers` do that for the kubectl and Helm that a subprocess starts, and
+lead them to the simulator only for a test that is `asking` for it. `workers` does the same in the processes of
+multiprocessing. Isolation never ends, because threads, exit handlers and shared fixtures outlive a test.
 
 `plugin` begins it in every run, before any conftest.py is imported. Most such runs have nothing to do with Kubernetes
 and must not notice it, so this package imports little, and patches a module only once `imports` has seen it load.

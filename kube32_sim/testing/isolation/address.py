@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING
 
 from kube32_sim.testing.environment import HOST
 from kube32_sim.testing.isolation import OPT_OUT, REASON
-from kube32_sim.testing.isolation.refuser import HAS_REAL_THREADS, Refuser
+from kube32_sim.testing.isolation.refuser import Refuser, can_refuse_on
 
 if TYPE_CHECKING:
     from kube32_sim.cluster.python_api.running import RunningCluster
@@ -96,7 +96,7 @@ class ProcessAddress:
             if self._refuser is not None:
                 self._refuser.close()
             self._server = AddressServer(self._listener, self._choose_cluster)
-        elif HAS_REAL_THREADS:
+        elif can_refuse_on(self._listener):
             self._refuser = self._refuser or Refuser(self._listener, self._refuse)
             self._refuser.resumes_after_fork = True
             self._refuser.start()

@@ -11,7 +11,7 @@ import pytest
 from kube32_sim.testing.options import CLUSTER_FIXTURES
 
 
-def has_cluster_fixture(item: pytest.Item) -> bool:
+def _has_cluster_fixture(item: pytest.Item) -> bool:
     """Return whether a test's arguments or markers lead to one of our cluster fixtures, and not to a namesake."""
     for name in CLUSTER_FIXTURES.intersection(getattr(item, "fixturenames", ())):
         # pytest has no public way to find a fixture's definitions. The last one is the closest to the test.
@@ -56,7 +56,7 @@ class AskingTests:
 
     @pytest.hookimpl(hookwrapper=True, tryfirst=True)
     def pytest_runtest_setup(self, item: pytest.Item) -> Generator[None, Any]:
-        self.has_asked = has_cluster_fixture(item)
+        self.has_asked = _has_cluster_fixture(item)
         self._on_change(self.has_asked)
         yield
 

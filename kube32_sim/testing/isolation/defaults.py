@@ -26,10 +26,11 @@ import pytest
 from kube32_sim.apimachinery.mock_defenses.unmocked import IS_WINDOWS, is_link, unmocked_os
 from kube32_sim.apimachinery.util.client_libraries import DEFAULT_LOCATION, PACKAGES, list_config_modules
 from kube32_sim.testing.environment import (
-    CLUSTER_SELECTORS,
     ISOLATED_VARIABLES,
     build_proxy_exemption,
+    get_variable,
     has_proxy,
+    is_cluster_selector,
     write_variables,
 )
 from kube32_sim.testing.isolation.address import ProcessAddress
@@ -80,6 +81,7 @@ class Defaults:
 
     def __init__(self, options: Namespace, address: ProcessAddress, *, has_private_home: bool) -> None:
         self.process_target: Target | None = None
+        self.has_removed_service_host = False
         # Without such a proxy, `no_proxy` would bypass a fixture's own, and turn off the system's on macOS and Windows.
         self.has_inherited_proxy = has_proxy(os.environ)
         self._targets: list[Target] = []  # The defaults lead to the last of these clusters of fixtures.
@@ -152,7 +154,7 @@ class Defaults:
     def end_collection(self) -> None:
         """Remove the selectors that importing the tests has set, and leave later choices of $KUBECONFIG alone."""
         self.repair()
-        write_variables(filter(CLUSTER_SELECTORS.fullmatch, self._read_variables()), {})
+        self._remove_selectors()
         self._outdated = {(name, value) for name, value in self._outdated if name != "KUBECONFIG"}
         self._outdated.add(("KUBECONFIG", str(self.target.kubeconfig)))
 
@@ -161,7 +163,7 @@ class Defaults:
 
     def resume(self) -> None:
         """Lead the libraries here again, after another run of pytest in this process has configured them."""
-        for (owner, name), value in _build_library_state(os.environ.get("KUBECONFIG", "")).items():
+        for (owner, name), value in _build_library_state(get_variable(os.environ, "KUBECONFIG")).items():
             setattr(owner, name, value)
         self.configure_clients()
 
@@ -181,7 +183,8 @@ class Defaults:
         """
         if getpid() not in self._directories:
             self.enter()
-        values = {(name, os.environ.get(name)) for name in self._seen_names}  # Reading all variables would be slow.
+        # Reading all variables would be slow.
+        values = {(name, os.environ[name]) for name in self._seen_names if name in os.environ}
         outdated = (values - self._variables.items()) & self._outdated
         if outdated or "KUBECONFIG" not in os.environ:
             write_variables({*dict(outdated), *self._variables.keys() - os.environ.keys()}, self._variables)
@@ -255,9 +258,13 @@ class Defaults:
                 file.write(content)
             os.replace(new, path)
 
+    def _remove_selectors(self) -> None:
+        self.has_removed_service_host |= bool(get_variable(os.environ, "KUBERNETES_SERVICE_HOST"))
+        write_variables(filter(is_cluster_selector, self._read_variables()), {})
+
     def _apply(self) -> None:
         self._write_files()
-        write_variables(filter(CLUSTER_SELECTORS.fullmatch, self._read_variables()), {})
+        self._remove_selectors()
         self.use_kubeconfig(self.target.kubeconfig, pytest.MonkeyPatch())
         self._variables = self._read_variables()
         self.configure_clients()

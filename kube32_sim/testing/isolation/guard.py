@@ -9,6 +9,7 @@ import inspect
 import os
 import re
 import socket
+import sys
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from functools import partial, wraps
@@ -41,9 +42,9 @@ REMEDIES = (
     f"{REASON}. For a simulated cluster, add the kube32 fixture, and load the default kubeconfig. {HOME_REMEDY} "
     f"To test a real cluster instead, give its tests a run of their own, and {OPT_OUT}."
 )
-_PROXY_REQUEST = re.compile(rb"(?:CONNECT |[A-Z]+ (?=http://))([!-~]+) HTTP/")
 _SHELLS = ("sh", "bash", "dash", "zsh")
-# Most runs start no program, so `re` compiles these patterns on first use.
+# Most runs start no program and send nothing, so `re` compiles these patterns on first use.
+_PROXY_REQUEST = rb"(?:CONNECT |[A-Z]+ (?=http://))([!-~]+) HTTP/"
 _QUOTE = "['\"]"
 _SERVER_OPTION = r"""\s(?:-s|--server|--kube-apiserver)[=\s]+['"]?(https?://[^\s'";|&)]+)"""
 _SHELL_SEPARATOR = r"[\s;|&<>()]"
@@ -95,17 +96,45 @@ class Guard:
     def install(self) -> None:
         """Patch the ways to connect, also those of modules that are imported later."""
         self.patch(os, ["putenv"], self._put_variable)  # `os.environ` makes each change through this function.
-        self.patch(Socket, ["bind"], self._bind)
-        self.patch(Popen, ["__init__"], self._start_program)
         self.patch(os, ["system"], self._run_command)
+        self._guard_popen(Popen)
         self._guard(socket, ["getaddrinfo"], self._check_lookup)
-        self._guard(Socket, ["connect", "connect_ex"], self._check_connect)
-        self._guard(Socket, ["send", "sendall", "sendmsg"], self._check_send)
-        when_imported(["ssl"], "SSLSocket", lambda cls: self._guard(cls, ["send", "write"], self._check_send))
+        self._guard_socket(Socket)
+        when_imported(["ssl"], "SSLSocket", self._guard_tls_socket)
+        self._guard_green_libraries()
         # These event loops connect and send without calling the methods of a socket.
         when_imported(["uvloop"], "Loop", self._guard_uvloop)
         when_imported(["asyncio.windows_events"], "IocpProactor", self._guard_proactor)
         when_library_imported("config.kube_config", "KubeConfigLoader", self._watch_contexts)
+
+    def _guard_green_libraries(self) -> None:
+        """Patch the classes of gevent, and the further copies of the standard classes on which eventlet builds."""
+        when_imported(["gevent.socket"], "socket", self._guard_gevent_socket)
+        when_imported(["gevent.ssl"], "SSLSocket", self._guard_tls_socket)
+        when_imported(["gevent.subprocess"], "Popen", self._guard_popen)
+        when_imported(["eventlet.greenio.base"], "_original_socket", self._guard_socket)
+        when_imported(["eventlet.green.ssl"], "socket", self._guard_socket)
+        when_imported(["eventlet.green.subprocess"], "Popen", self._guard_eventlet_popen)
+
+    def _guard_popen(self, cls: type) -> None:
+        self.patch(cls, ["__init__"], self._start_program)
+
+    def _guard_socket(self, cls: type) -> None:
+        self.patch(cls, ["bind"], self._bind)
+        self._guard(cls, ["connect", "connect_ex"], self._check_connect)
+        self._guard(cls, ["send", "sendall"], self._check_send)
+        self.patch(cls, ["sendmsg"], self._send_buffers)
+
+    def _guard_tls_socket(self, cls: type) -> None:
+        self._guard(cls, ["send", "write"], self._check_send)
+
+    def _guard_gevent_socket(self, cls: type) -> None:
+        self._guard_socket(cls)
+        self._guard(sys.modules["gevent.socket"], ["getaddrinfo"], self._check_lookup)
+
+    def _guard_eventlet_popen(self, cls: type) -> None:
+        self._guard_popen(cls)
+        self._guard_popen(sys.modules[cls.__module__].run.__globals__["Popen"])  # `run` has yet another one.
 
     def _guard_uvloop(self, loop: type) -> None:
         self._guard(loop, ["getaddrinfo"], lambda _, *args, **named: self._check_lookup(*args, **named))
@@ -157,6 +186,14 @@ class Guard:
                 self.has_seen_cluster = True
                 self.cluster_ports.add(listener.getsockname()[1])
 
+    def _send_buffers(
+        self, send: Callable[..., int], connection: Socket, buffers: Any, *more: Any, **named: Any
+    ) -> int:
+        buffers = list(buffers)  # asyncio passes an iterator.
+        self.has_seen_io = True
+        self._check_send(connection, buffers[0] if buffers else b"")
+        return send(connection, buffers, *more, **named)
+
     def _start_program(self, start: Callable[..., None], process: Any, args: Any, *more: Any, **named: Any) -> None:
         if more:
             named |= zip(list(inspect.signature(Popen).parameters)[1:], more, strict=False)
@@ -183,9 +220,15 @@ class Guard:
         variables = {os.fsdecode(name): os.fsdecode(value) for name, value in given.items()}
         kubeconfigs = self._clusters.note_variables(variables, directory)
         own = str(self._get_kubeconfig())
+        # Refusing the program instead could keep a suite from deleting a cluster that it has just created.
+        for added in self.backups.remove_added_clusters(own):
+            self._warn(
+                f"the simulator's kubeconfig was restored before a subprocess started, because it led to {added}. "
+                f"{self.remedies}"
+            )
         cluster = self._clusters.find_in_files(kubeconfigs)
         replaced = [path for path in kubeconfigs if path != own] if cluster else []
-        self.backups.prepare_for_program(own, is_substitute=bool(replaced))
+        self.backups.back_up(own, is_substitute=bool(replaced))
         if chosen := [path for path in replaced if path not in self._clusters.inherited_kubeconfigs]:
             self._warn(
                 f"a subprocess got the simulator's kubeconfig instead of {', '.join(chosen)}, because its KUBECONFIG "
@@ -194,8 +237,7 @@ class Guard:
             )
         needs_own = bool(cluster) or not kubeconfigs
         if needs_own:
-            # Check this file too, because a command such as `aws eks update-kubeconfig` may have added a cluster.
-            kubeconfigs = [own]
+            kubeconfigs = [own]  # It is checked too, in case it has gained a cluster and could not be restored.
             exemption = build_proxy_exemption(variables) if self.has_inherited_proxy else {}
             variables |= exemption | {"KUBECONFIG": own}
         paths = [join(directory, path) for path in _list_paths(args, variables)]
@@ -248,8 +290,8 @@ class Guard:
             self._check(getattr(connection, "server_hostname", None), peer[1], reads_files=False)
             self._check(*peer[:2], reads_files=False)
             self._check_deadlock(connection, peer)
-        if isinstance(data, bytes) and (request := _PROXY_REQUEST.match(data)):
-            self._check(*parse_address(request[1].decode()) or ())
+        if target := _find_proxy_target(data):
+            self._check(*target)
 
     def _is_reply_to_listed_port(self, connection: Socket, peer: tuple[Any, ...]) -> bool:
         """Return whether a server of this process has accepted a connection from the address of a user's cluster.
@@ -306,6 +348,15 @@ def _wrap(original: Callable[..., Any], key: tuple[Any, str]) -> Callable[..., A
     builtin = patches.Builtin(original, patched)
     builtin.__module__ = "os"  # Otherwise, pickle would look it up in `posix`.
     return builtin
+
+
+def _find_proxy_target(data: Any) -> tuple[str, int] | None:
+    """Return the address that the data asks an HTTP proxy to reach, if it begins such a request."""
+    try:
+        request = re.match(_PROXY_REQUEST, data)
+    except TypeError:  # The original method reports data that is not bytes-like.
+        return None
+    return parse_address(request[1].decode()) if request else None
 
 
 def _join_command(args: Any) -> str:

@@ -16,7 +16,7 @@ import pytest
 
 from kube32_sim.testing.environment import HOST, write_variables
 from kube32_sim.testing.isolation.address import ProcessAddress
-from kube32_sim.testing.isolation.asking import AskingTests, has_cluster_fixture
+from kube32_sim.testing.isolation.asking import AskingTests
 from kube32_sim.testing.isolation.defaults import Defaults, Target, set_kubeconfig_variable
 from kube32_sim.testing.isolation.guard import REMEDIES, Guard
 from kube32_sim.testing.isolation.leftover_threads import LeftoverThreads, Owner
@@ -44,12 +44,14 @@ _UNSET_HINT = (
     "Isolation sets KUBECONFIG. If this test expects that variable to be unset, begin the test with "
     'monkeypatch.delenv("KUBECONFIG", raising=False).'
 )
+# Only a failure needs these patterns, so `re` compiles them on first use.
 # Any project's traceback may show our own variable and its value, as part of `os.environ`.
-_CLIENT_TEXT = re.compile("(?i)(?<!/)kube.?config(?!': )")
+_CLIENT_TEXT = "(?i)(?<!/)kube.?config(?!': )"
 # A failed assertion about any variable shows all the others too, and their values are no evidence of a client.
-_PRINTED_ENVIRONMENT = re.compile(r"\benviron\(\{.*")
+_PRINTED_ENVIRONMENT = r"\benviron\(\{.*"
 
 _running: list[Isolation] = []  # A test may run pytest again in its own process, as pytester does.
+_ended: list[Isolation] = []  # The isolation of these runs lasts, because no other run has taken the process back.
 
 
 def ensure_isolation(config: pytest.Config) -> Isolation:
@@ -72,6 +74,11 @@ class Isolation:
             raise pytest.UsageError(
                 f"{IN_CLUSTER_SETTING} = true needs isolation, but {ISOLATE_SETTING} is false; remove one of the two, "
                 f"or add -o {IN_CLUSTER_SETTING}=false to a run that tests a real cluster"
+            )
+        if _ended and not _running and not self._is_enabled:
+            raise pytest.UsageError(
+                f"{ISOLATE_SETTING} is false, but an earlier pytest.main() has isolated this process, and isolation "
+                "never ends; start this run in a process of its own"
             )
         wants_private_home = read_switch(config, PRIVATE_HOME_SETTING, default=runs_whole_suite)
         self._has_private_home = self._is_enabled and bool(wants_private_home)
@@ -98,13 +105,18 @@ class Isolation:
             self._begin()
         if setting is None:
             check = TurnedAwayCheck(
-                config, count_refusals=self._count_refusals, has_started_cluster=lambda: self.guard.has_seen_cluster
+                config,
+                count_refusals=self._count_refusals,
+                has_started_cluster=lambda: self.guard.has_seen_cluster,
+                has_user_cluster=self.clusters.has_any,
+                has_removed_service_host=lambda: self._defaults.has_removed_service_host,
             )
             config.pluginmanager.register(check, "kube32-turned-away")
 
     def _count_refusals(self) -> int:
         self._read_worker_reports()
-        return self._count_lost_clients() + self.guard.refusal_count + self._count_wrapper_refusals()
+        config_commands = self._defaults.wrappers.count_config_commands() if self._defaults.wrappers else 0
+        return self._count_lost_clients() + self.guard.refusal_count + self._count_wrapper_refusals() + config_commands
 
     def _count_lost_clients(self) -> int:
         """Count the clients that have found no cluster or no context in the simulator's kubeconfig."""
@@ -120,11 +132,11 @@ class Isolation:
     def _begin(self) -> None:
         self._config.add_cleanup(partial(self._end_run, dict(os.environ)))
         _running.append(self)
-        self.clusters.refresh()
         self.clusters.export_sources()
         servers = self.clusters.list_servers_by_file()
         self._serve_address()
         self._defaults.enter(self.clusters.named_kubeconfigs)
+        self.guard.backups.save_original(self._defaults.target.kubeconfig)
         self._defaults.wrap_programs(servers)
         self._lead_wrappers(self._asking.has_asked)
         self._install_patches()
@@ -134,8 +146,7 @@ class Isolation:
         """Patch the process, or take over the patches from another run in it."""
         self._patching_pid = getpid()
         self._defaults.configure_later_imports()
-        if self._defaults.wrappers:
-            self.guard.patch(pytest.FixtureRequest, ["_get_active_fixturedef"], self._asking.find_fixture)
+        self.guard.patch(pytest.FixtureRequest, ["_get_active_fixturedef"], self._asking.find_fixture)
         if self._is_in_cluster:
             self._defaults.redirect_in_cluster_config()
         self.guard.install()
@@ -150,6 +161,8 @@ class Isolation:
             write_variables(self._defaults.list_changed_variables(), earlier_variables)
             _running[-1]._install_patches()
             _running[-1]._defaults.resume()
+        else:
+            _ended.append(self)
 
     def _build_worker_settings(self) -> WorkerSettings:
         return WorkerSettings(
@@ -219,7 +232,7 @@ class Isolation:
             self._redirect_address()
             self._defaults.set_process_target(target)
             if target is not None:  # The clusters that the kind stand-in has just written to this file must last.
-                self.guard.backups.discard(str(target.kubeconfig))
+                self.guard.backups.save_original(target.kubeconfig)
 
     def allow(self, cluster: RunningCluster) -> None:
         """Allow connections to a cluster that the plugin has just started."""
@@ -240,6 +253,7 @@ class Isolation:
             own_url = cluster.engine.access.server
             path.write_bytes(path.read_bytes().replace(own_url.encode(), self.address.url.encode()))
             target = Target(path)
+        self.guard.backups.save_original(path)
         self._fixture_clusters[fixture] = cluster
         self._redirect_address()
         try:
@@ -253,6 +267,7 @@ class Isolation:
             self._redirect_address()
         # Each new connection reads the named files again, so do not let one for each test accumulate.
         self.clusters.named_kubeconfigs.discard(str(path))
+        self.guard.backups.discard_original(path)
 
     def _redirect_address(self) -> None:
         clusters = self._fixture_clusters
@@ -296,7 +311,8 @@ class Isolation:
     def pytest_runtest_setup(self, item: pytest.Item) -> Generator[None, Any]:
         self._threads.end_test()
         self._threads.owner = Owner(item.nodeid)
-        if self._patching_pid != getpid():  # pytest-forked runs a test in what we have taken for a worker.
+        is_new_fork = self._patching_pid != getpid()
+        if is_new_fork:  # pytest-forked runs a test in what we have taken for a worker.
             self._install_patches()
         self._serve_address()
         self._refusals_before_test = self._count_lost_clients()
@@ -304,6 +320,8 @@ class Isolation:
         self.guard.has_seen_io = False
         self.guard.backups.undo_mistakes()
         self._defaults.repair()
+        if is_new_fork:  # It has just been given its own files.
+            self.guard.backups.save_original(self._defaults.target.kubeconfig)
         self._defaults.configure_clients(keep_loaded=True)  # The previous test may have removed a configuration.
         yield
 
@@ -320,7 +338,7 @@ class Isolation:
         self._defaults.repair()
 
     @pytest.hookimpl(hookwrapper=True, tryfirst=True)
-    def pytest_runtest_makereport(self, item: pytest.Item, call: pytest.CallInfo[None]) -> Generator[None, Any]:
+    def pytest_runtest_makereport(self, call: pytest.CallInfo[None]) -> Generator[None, Any]:
         """Fail a test that tried to reach a user's cluster, even if it caught the error, skipped or was to fail."""
         self._read_worker_reports()
         message = self.guard.pop_refusals()
@@ -338,7 +356,7 @@ class Isolation:
             else:
                 add_warning(self._config, REFUSAL)
         elif not message and hasattr(report.longrepr, "addsection"):
-            if self._may_lack_cluster(item, report):
+            if self._may_lack_cluster(report):
                 report.longrepr.addsection("kube32-sim: isolation", f"{REMEDIES} {_UNSET_HINT}")
             elif self._is_assertion_about_kubeconfig(call):
                 report.longrepr.addsection("kube32-sim: isolation", _UNSET_HINT)
@@ -347,16 +365,16 @@ class Isolation:
         """Return whether a failed assertion shows the variable KUBECONFIG, or the value that isolation has given it."""
         if call.excinfo is None or not call.excinfo.errisinstance(AssertionError):
             return False
-        message = _PRINTED_ENVIRONMENT.sub("", str(call.excinfo.value))
+        message = re.sub(_PRINTED_ENVIRONMENT, "", str(call.excinfo.value))
         return "KUBECONFIG" in message or str(self._defaults.target.kubeconfig) in message
 
-    def _may_lack_cluster(self, item: pytest.Item, report: pytest.TestReport) -> bool:
+    def _may_lack_cluster(self, report: pytest.TestReport) -> bool:
         """Return whether isolation could explain a failure."""
         if self._count_lost_clients() > self._refusals_before_test:
             return True
         # A client that misses its context fails before it connects.
-        text = _PRINTED_ENVIRONMENT.sub("", report.longreprtext) + report.capstdout + report.capstderr
-        has_cluster = has_cluster_fixture(item) or self._defaults.process_target is not None
+        text = re.sub(_PRINTED_ENVIRONMENT, "", report.longreprtext) + report.capstdout + report.capstderr
+        has_cluster = self._asking.has_asked or self._defaults.process_target is not None
         # Any connection or program could be a client, but not in a project that shows no sign of using Kubernetes.
         may_have_client = self.guard.has_seen_io and self.guard.has_seen_cluster
-        return not has_cluster and (may_have_client or _CLIENT_TEXT.search(text) is not None)
+        return not has_cluster and (may_have_client or re.search(_CLIENT_TEXT, text) is not None)

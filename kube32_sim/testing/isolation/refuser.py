@@ -20,11 +20,15 @@ from types import BuiltinFunctionType
 
 from kube32_sim.apimachinery.mock_defenses.unmocked import IS_LINUX, IS_WINDOWS, is_file, unmocked_os
 
-HAS_REAL_THREADS = isinstance(start_joinable_thread, BuiltinFunctionType)  # gevent may have patched them before us.
 # Only Windows needs the function of `socket`, which calls `socket.socket`.
 _open_pair: Callable[[], tuple[RawSocket, RawSocket]] = getattr(_socket, "socketpair", socketpair)
 _SILENCE_SECONDS = 1.0  # how long a client that sends nothing can delay the others
 _CHUNK_BYTES = 1 << 16
+
+
+def can_refuse_on(listener: socket) -> bool:
+    """Return whether threads and sockets are the real ones. gevent or eventlet may have patched them before us."""
+    return isinstance(start_joinable_thread, BuiltinFunctionType) and isinstance(listener, RawSocket)
 
 
 def build_refusal(reason: str) -> bytes:

@@ -1,10 +1,10 @@
 """Decide which clusters are the user's.
 
-They are the servers and proxy URLs in the files directly in `~/.kube` and in every file that $KUBECONFIG has named, and
-the address in $KUBERNETES_SERVICE_HOST. A port that this process has bound is never the user's.
+They are the servers in the files below `~/.kube` and in every file that $KUBECONFIG has named, and the address in
+$KUBERNETES_SERVICE_HOST. So are the proxies in those files that hide where a request goes. A port that this process has
+bound is never the user's.
 
-This code runs in the middle of tests that mock functions such as `os.path.isfile`. It must neither call nor believe
-those mocks, so it imports file functions by name, and avoids those that call others, as `realpath` does.
+Like `kubeconfig_files`, this code must not call a test's mocks, so it imports functions by name.
 """
 
 from __future__ import annotations
@@ -16,22 +16,18 @@ from _socket import getaddrinfo  # Tests mock the one of `socket`, and count its
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from functools import cache
-from io import FileIO
-from os import getcwd, listdir, stat
+from os import getcwd
 from os.path import expanduser, join, normpath
-from stat import S_ISREG
 from urllib.parse import urlsplit
 
 from kube32_sim.apimachinery.util.hosts import format_url_host, is_loopback
+from kube32_sim.testing.environment import get_variable
+from kube32_sim.testing.isolation.kubeconfig_files import FileVersion, KubeDirectory, identify_file, read_urls
 
 _SOURCES_VARIABLE = "KUBE32_USER_CLUSTERS"
 _DEFAULT_PORTS = {"http": 80, "socks5": 1080, "socks5h": 1080}
 # k3d writes 0.0.0.0 into kubeconfigs, and a connection to that address arrives at the loopback interface.
 _LOOPBACK_ALIASES = ("0.0.0.0", "::", "::1")
-_GENERATED_STARTS = (b"apiVersion: v1\nclusters:\n", b"apiVersion: v1\nkind: Config\nclusters:\n")  # kubectl's and ours
-_KUBECTL_URL = re.compile(rb"^    (?:server|proxy-url): (\w+://[!-~]+)$", re.MULTILINE)
-_URL_KEY = re.compile(rb"(?:server|proxy-url)\W*?:")
-_MAX_QUICK_BYTES = 1 << 20
 
 
 def split_kubeconfigs(text: str) -> list[str]:
@@ -58,12 +54,18 @@ class UserClusters:
         self.named_kubeconfigs: set[str] = set()
         self._servers: dict[int, dict[str, str]] = {}  # descriptions by port and host
         self._bound_hosts: dict[int, frozenset[str]] = {}  # by port
+        self._read_versions: dict[str, FileVersion | None] = {}  # of the files whose addresses are in `_servers`
         initial = self.note_variables(os.environ)
-        self._sources = os.environ.get(_SOURCES_VARIABLE) or json.dumps([home, initial, _get_service_url(os.environ)])
+        self._sources = get_variable(os.environ, _SOURCES_VARIABLE) or json.dumps(
+            [home, initial, _get_service_url(os.environ)]
+        )
         self.home, self.inherited_kubeconfigs, service_url = json.loads(self._sources)
         self.initial_kubeconfigs = [*self.inherited_kubeconfigs, join(self.home, ".kube", "config")]
         self.named_kubeconfigs.update(self.initial_kubeconfigs)
-        self._directories = {join(path, ".kube") for path in (home, self.home)}
+        self._directories = [KubeDirectory(join(path, ".kube")) for path in {home, self.home}]
+        # An xdist worker inherits the kubeconfig of its parent's isolation, which shows no cluster of the user's.
+        parent_files = set(initial).difference(self.inherited_kubeconfigs)
+        self._parent_addresses = {parse_address(url) for path in parent_files for url in read_urls(path)}
         self._add_server(service_url, "$KUBERNETES_SERVICE_HOST")
 
     def export_sources(self) -> None:
@@ -73,7 +75,7 @@ class UserClusters:
     def note_variables(self, variables: Mapping[str, str], directory: str = "") -> list[str]:
         """Remember what the environment of a process in `directory` selects, and return the paths in its KUBECONFIG."""
         self._add_server(_get_service_url(variables), "$KUBERNETES_SERVICE_HOST")
-        paths = [join(directory, path) for path in split_kubeconfigs(variables.get("KUBECONFIG", ""))]
+        paths = [join(directory, path) for path in split_kubeconfigs(get_variable(variables, "KUBECONFIG"))]
         with suppress(OSError):  # A test may have removed the current directory.
             paths = [join(getcwd(), path) for path in paths]
         # After a symbolic link, `..` is the parent of the link's target, and `normpath` would name another file.
@@ -87,12 +89,21 @@ class UserClusters:
     def read_files(self, paths: Iterable[str]) -> None:
         """Remember the addresses in kubeconfigs. They stay the user's even if the files change or are removed."""
         for path in paths:
-            for url in _read_urls(path):
-                self._add_server(url, path)
+            version = identify_file(path)
+            if version != self._read_versions.get(path) and (urls := read_urls(path)):
+                for url in urls:
+                    self._add_server(url, path)
+                self._read_versions[path] = version
 
     def refresh(self) -> None:
         """Read all of the user's kubeconfigs, which may have been written since they were named."""
         self.read_files(self._list_kubeconfigs())
+
+    def has_any(self) -> bool:
+        """Return whether the user has a cluster, which need not be running."""
+        self.refresh()
+        addresses = {(host, port) for port, hosts in list(self._servers.items()) for host in list(hosts)}
+        return any(not self.has_bound(*address) for address in addresses - self._parent_addresses)
 
     def has_bound(self, host: str, port: int) -> bool:
         """Return whether this process is known to have bound the address."""
@@ -116,10 +127,16 @@ class UserClusters:
 
     def find_in_files(self, paths: Iterable[str]) -> str | None:
         """Find a cluster in those of the paths that lead to a kubeconfig of the user's. Other files are not read."""
-        files = set(map(_identify_file, paths))
-        for path in self._list_kubeconfigs():
-            for url in _read_urls(path) if _identify_file(path) in files else ():
-                self._add_server(url, path)
+        self.note_variables(os.environ)
+        versions = {path: version for path in paths if (version := identify_file(path))}
+        if self.named_kubeconfigs.issuperset(versions):  # This is the usual case, and spares a search of `~/.kube`.
+            kubeconfigs = list(versions)
+        else:
+            wanted = set(versions.values())
+            kubeconfigs = [path for path in self._list_kubeconfigs() if identify_file(path) in wanted]
+        for path in kubeconfigs:
+            self.read_files([path])
+            for url in read_urls(path):
                 if (address := parse_address(url)) and self.find_by_address(*address):
                     return _describe_server(url, path)
         return None
@@ -127,8 +144,10 @@ class UserClusters:
     def list_servers_by_file(self) -> dict[str, str]:
         """Return each kubeconfig that lists a cluster of the user's, with one such address as the file spells it."""
         servers = {}
-        for path in self._list_kubeconfigs():
-            for url in _read_urls(path):
+        kubeconfigs = self._list_kubeconfigs()
+        self.read_files(kubeconfigs)
+        for path in kubeconfigs:
+            for url in read_urls(path):
                 if path in servers or (address := parse_address(url)) is None:
                     continue
                 # Only a local address can be a server of this process, and finding that out takes time.
@@ -140,8 +159,7 @@ class UserClusters:
         self.note_variables(os.environ)
         paths = set(self.named_kubeconfigs)
         for directory in self._directories:
-            with suppress(OSError):
-                paths.update(join(directory, name) for name in listdir(directory))
+            paths.update(directory.list_files())
         return sorted(paths)
 
     def _add_server(self, url: str, source: str) -> None:
@@ -157,8 +175,8 @@ def _describe_server(url: str, source: str) -> str:
 
 def _get_service_url(variables: Mapping[str, str]) -> str:
     """Return the URL that an in-cluster client would use. Without such a cluster, it has no host."""
-    host = format_url_host(variables.get("KUBERNETES_SERVICE_HOST", ""))
-    return f"https://{host}:{variables.get('KUBERNETES_SERVICE_PORT', '443')}"
+    host = format_url_host(get_variable(variables, "KUBERNETES_SERVICE_HOST"))
+    return f"https://{host}:{get_variable(variables, 'KUBERNETES_SERVICE_PORT', '443')}"
 
 
 @cache
@@ -181,50 +199,3 @@ def _resolve(host: str) -> frozenset[str]:
 def _normalize(address: str) -> str:
     address = address.removeprefix("::ffff:")
     return "127.0.0.1" if address in _LOOPBACK_ALIASES else address
-
-
-def _identify_file(path: str) -> tuple[int, ...] | None:
-    """Return a value that all paths of a file share until it changes, or None if there is no regular file."""
-    with suppress(OSError, ValueError):
-        status = stat(path)
-        if S_ISREG(status.st_mode):
-            return status.st_dev, status.st_ino, status.st_size, status.st_mtime_ns
-    return None
-
-
-def _read_urls(path: str) -> list[str]:
-    """Return the servers and proxy URLs in a kubeconfig, or nothing if it is missing or unreadable."""
-    with suppress(OSError):
-        # Reading a pipe could block, and would take its content from the code under test.
-        if version := _identify_file(path):
-            return _scan_urls(path, version)
-    return []
-
-
-@cache
-def _scan_urls(path: str, version: object) -> list[str]:
-    """Read a kubeconfig. `version` only serves as a key of the cache."""
-    with FileIO(path) as file:
-        content = file.read(_MAX_QUICK_BYTES) or b""
-    # Every pytest run reads the user's files, and loading a YAML parser would take longer than all else that we add to
-    # it. So do without one for a file that is no kubeconfig, even in UTF-16, or has each URL as kubectl writes it.
-    if len(content) < _MAX_QUICK_BYTES:
-        if b"clusters" not in content.replace(b"\0", b""):
-            return []
-        urls = _KUBECTL_URL.findall(content)
-        if content.startswith(_GENERATED_STARTS) and len(urls) == len(_URL_KEY.findall(content)):
-            return [url.decode() for url in urls]
-    return _parse_urls(path)
-
-
-def _parse_urls(path: str) -> list[str]:
-    from kube32_sim.apimachinery.inputs.documents import parse_documents
-    from kube32_sim.apimachinery.inputs.text import decode_stream
-
-    urls = []
-    # Invalid YAML and every unexpected shape only end the search, and one bad entry does not hide the others.
-    with FileIO(path) as file, suppress(Exception):
-        for entry in next(parse_documents(decode_stream(file))).value["clusters"]:
-            with suppress(Exception):
-                urls += [entry["cluster"].get("server"), entry["cluster"].get("proxy-url")]
-    return [url for url in urls if isinstance(url, str)]

@@ -120,6 +120,8 @@ def _isolate(settings: WorkerSettings, variables: dict[str, str]) -> None:
     guard = Guard(settings.clusters, lambda: settings.kubeconfig, partial(_report, settings.directory, "warning"))
     guard.record_refusal = partial(_report, settings.directory, "refusal")
     guard.has_inherited_proxy = settings.has_inherited_proxy
+    guard.backups.own_link = str(settings.kubeconfig)
+    guard.backups.save_original(settings.kubeconfig)
     guard.install()
     when_library_imported("client.configuration", "Configuration", partial(_set_default_configuration, settings.client))
     watch_workers(guard, lambda: settings)

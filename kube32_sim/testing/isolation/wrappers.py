@@ -34,22 +34,40 @@ is_users() {{
     {conditions}
 }}
 
+is_ours() {{
+    [ "$1" -ef {kubeconfig} ] || [ "$1" -ef {simulator} ]
+}}
+
 set -f
 IFS=:
+kube32_reads_ours=
 for kube32_path in ${{KUBECONFIG:-$HOME/.kube/config}}; do
-    is_users "$kube32_path" && export KUBECONFIG={kubeconfig}
+    is_users "$kube32_path" && export KUBECONFIG={kubeconfig} && kube32_reads_ours=yes
+    is_ours "$kube32_path" && kube32_reads_ours=yes
 done
 
 kube32_previous=
+kube32_command=
 for kube32_word do
     shift
     case $kube32_previous,$kube32_word in
-        --kubeconfig,*) is_users "$kube32_word" && kube32_word={kubeconfig} ;;
-        *,--kubeconfig=*) is_users "${{kube32_word#*=}}" && kube32_word=--kubeconfig={kubeconfig} ;;
+        --kubeconfig,*)
+            is_users "$kube32_word" && kube32_word={kubeconfig}
+            is_ours "$kube32_word" && kube32_reads_ours=yes || kube32_reads_ours= ;;
+        *,--kubeconfig=*)
+            is_users "${{kube32_word#*=}}" && kube32_word=--kubeconfig={kubeconfig}
+            is_ours "${{kube32_word#*=}}" && kube32_reads_ours=yes || kube32_reads_ours= ;;
+        *,-* | -n,* | --namespace,* | --context,*) ;;
+        *) kube32_command=${{kube32_command:-$kube32_word}} ;;
     esac
     set -- "$@" "$kube32_word"
     kube32_previous=$kube32_word
 done
+
+# The config command makes no connection, so nothing else would notice that it misses the user's contexts.
+if [ "$kube32_command" = config ] && [ "$kube32_reads_ours" ] && [ {kubeconfig} -ef {refusing} ]; then
+    echo >>{config_commands}
+fi
 
 # The program may be a wrapper too, which would find this one on PATH again.
 case $PATH in
@@ -75,6 +93,7 @@ class Wrappers:
         self._substitute = directory.with_name("substitute")  # a link to the simulator's file or to the next one
         self._refusing = directory.with_name("refusing")
         self._refusals = directory.with_name("refusals")  # has a byte for each
+        self._config_commands = directory.with_name("config-commands")  # has a byte for each
         self._refusing_text = _format_refusing_kubeconfig(self._refusals)
         conditions = [
             f'{{ [ "$1" -ef {quote(path)} ] && command -p grep -qF -e {quote(server)} {quote(path)}; }}'
@@ -86,10 +105,13 @@ class Wrappers:
             script = _SCRIPT.format(
                 conditions=" ||\n    ".join(conditions),
                 kubeconfig=quote(str(self._substitute)),
+                simulator=quote(str(simulator)),
+                refusing=quote(str(self._refusing)),
+                config_commands=quote(str(self._config_commands)),
                 directory=quote(str(directory)),
                 program=quote(str(program)),
             )
-            _write_file(directory / program.name, script)
+            _install_script(directory / program.name, script)
         if programs:
             os.environ["PATH"] = os.pathsep.join([str(directory), *os.get_exec_path()])
 
@@ -102,7 +124,26 @@ class Wrappers:
 
     def count_refusals(self) -> int:
         """Return how many programs have tried to connect with the kubeconfig that refuses them."""
-        return unmocked_os.stat(self._refusals).st_size if is_file(self._refusals) else 0
+        return _count_bytes(self._refusals)
+
+    def count_config_commands(self) -> int:
+        """Return how often `kubectl config` has seen our kubeconfig while no test had asked for a cluster."""
+        return _count_bytes(self._config_commands)
+
+
+def _count_bytes(path: Path) -> int:
+    return unmocked_os.stat(path).st_size if is_file(path) else 0
+
+
+def _install_script(path: Path, script: str) -> None:
+    """Write a command, even where its file system is mounted `noexec`, and a shell would silently pass over it.
+
+    That option does not apply to the target of a link, so the command is then a link to a launcher in this package.
+    """
+    _write_file(path, script)
+    if not unmocked_os.access(path, os.X_OK):
+        unmocked_os.replace(path, f"{path}.sh")
+        unmocked_os.symlink(Path(__file__).with_name("launcher.sh"), path)
 
 
 def _format_refusing_kubeconfig(refusals: Path) -> str:

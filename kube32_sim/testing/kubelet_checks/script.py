@@ -10,7 +10,7 @@ import sys
 from pathlib import Path
 
 from kube32_sim.client.kubeconfig import Access, write_kubeconfig
-from kube32_sim.testing.environment import CLUSTER_SELECTORS, build_proxy_exemption
+from kube32_sim.testing.environment import build_proxy_exemption, is_cluster_selector
 
 if sys.platform == "win32":
     from kube32_sim.testing.windows_jobs import CREATE_SUSPENDED, kill_job, resume_in_job
@@ -23,7 +23,7 @@ MAX_OUTPUT_BYTES = 2000
 
 
 def _build_environment(kubeconfig: Path) -> dict[str, str]:
-    inherited = {name: value for name, value in os.environ.items() if not CLUSTER_SELECTORS.fullmatch(name)}
+    inherited = {name: value for name, value in os.environ.items() if not is_cluster_selector(name)}
     return inherited | {
         "KUBECONFIG": str(kubeconfig),
         "PYTHONUNBUFFERED": "1",  # Otherwise, a Python script that hangs would keep its last lines in a buffer.

@@ -201,6 +201,7 @@ def _isolate(clusters: UserClusters, kubeconfig: Path, report: Report) -> None:
     )
     guard.record_refusal = partial(report, "refusal")
     guard.backups.note_substitute = partial(report, "substitute")
+    guard.backups.save_original(kubeconfig)
     guard.install()
 
 

@@ -271,6 +271,7 @@ def test_nothing_is_imported():
         "kube32_sim.testing.isolation.defaults",
         "kube32_sim.testing.isolation.refuser",
         "kube32_sim.testing.isolation.guard",
+        "kube32_sim.testing.isolation.kubeconfig_files",
         "kube32_sim.testing.isolation.leftover_threads",
         "kube32_sim.testing.isolation.libraries",
         "kube32_sim.testing.isolation.plugin",

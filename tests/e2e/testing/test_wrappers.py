@@ -1,13 +1,14 @@
 """Run deploy scripts that name `~/.kube/config`, while a second simulator plays the cluster in that file."""
 
 import os
+import sys
 from pathlib import Path
 
 import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.testing import Kube32
-from tests.support.plugin import Suite
+from tests.support.plugin import DISABLED_PLUGINS, Suite
 from tests.support.programs import HELM
 
 HEADER = """
@@ -172,3 +173,17 @@ def test_list(): run_script("export KUBECONFIG=~/.kube/config; helm list || true
     result = suite.run()
     result.assert_outcomes(passed=3, warnings=1)
     result.stdout.fnmatch_lines(["test_it.py::test_list", "*ApiWarning: a script gave your own kubeconfig *"])
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="needs a mount namespace")
+@pytest.mark.slow
+def test_wrappers_work_in_a_temporary_directory_that_is_mounted_noexec(
+    suite: Suite, production: Kube32, pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("TMPDIR", str(pytester.mkdir("noexec")))
+    (suite.home / ".kube/Ann's copy").write_bytes(Path(production.kubeconfig).read_bytes())
+    suite.write(test_it=HEADER + REDIRECTED)
+    mount_and_run = 'mount -t tmpfs -o noexec tmpfs "$TMPDIR" && exec "$@"'
+    command = [sys.executable, "-m", "pytest", *DISABLED_PLUGINS]
+    pytester.run("unshare", "-rm", "sh", "-c", mount_and_run, "sh", *command).assert_outcomes(passed=6)
+    assert production.requests() == []

@@ -26,6 +26,7 @@ from kube32_sim.testing.environment import build_proxy_exemption
 from kube32_sim.testing.isolation.address import ProcessAddress
 from kube32_sim.testing.isolation.defaults import Defaults, Target
 from kube32_sim.testing.isolation.guard import Guard, IsolationError
+from kube32_sim.testing.isolation.kubeconfig_files import KubeDirectory
 from kube32_sim.testing.isolation.user_clusters import UserClusters
 from tests.support.handles import run_in_cluster
 
@@ -88,7 +89,7 @@ def port() -> Iterator[int]:
 
 
 def write_kubeconfig(path: str, url: str = "https://prod.invalid") -> None:
-    Path(path).parent.mkdir(exist_ok=True)
+    Path(path).parent.mkdir(parents=True, exist_ok=True)
     Path(path).write_text(json.dumps({"clusters": [{"cluster": {"server": url}}]}))
 
 
@@ -163,6 +164,35 @@ def test_request_through_a_general_proxy_is_refused(guard: Guard, port: int, lin
     protect(guard, "http://prod.invalid")
     with socket.create_connection(("127.0.0.1", port)) as proxy, pytest.raises(IsolationError):
         proxy.sendall(line)
+
+
+@pytest.mark.parametrize("quote", ["", '"'], ids=["as kubectl writes it", "quoted"])
+def test_http_proxy_of_a_kubeconfig_still_serves_other_hosts(guard: Guard, port: int, quote: str) -> None:
+    fields = f"    server: https://prod.invalid\n    proxy-url: {quote}http://127.0.0.1:{port}{quote}\n"
+    Path("config").write_text(f"apiVersion: v1\nclusters:\n- cluster:\n{fields}")
+    guard.install()
+    with socket.create_connection(("127.0.0.1", port)) as proxy:
+        proxy.sendall(b"CONNECT other.invalid:443 HTTP/1.1\r\n")
+        with pytest.raises(IsolationError):
+            proxy.sendall(b"CONNECT prod.invalid:443 HTTP/1.1\r\n")
+
+
+@pytest.mark.parametrize("scheme", ["https", "socks5"])
+def test_proxy_that_hides_its_requests_is_refused(guard: Guard, port: int, scheme: str) -> None:
+    protect(guard, f"{scheme}://127.0.0.1:{port}", "proxy-url")
+    with pytest.raises(IsolationError):
+        socket.create_connection(("127.0.0.1", port))
+
+
+def test_request_to_a_proxy_is_found_in_any_buffer(guard: Guard, port: int) -> None:
+    protect(guard, "http://prod.invalid")
+    line = memoryview(b"DELETE http://prod.invalid/api HTTP/1.1")
+    with socket.create_connection(("127.0.0.1", port)) as proxy:
+        assert proxy.sendmsg(iter([b"other ", b"data"])) == 10
+        with pytest.raises(IsolationError):
+            proxy.send(line)
+        with pytest.raises(IsolationError):
+            proxy.sendmsg(iter([line, b"body"]))
 
 
 @pytest.mark.parametrize("bound", ["127.0.0.1", ""])
@@ -267,7 +297,9 @@ def test_other_host_is_refused_on_the_port_of_an_own_server(guard: Guard) -> Non
             socket.socket().connect_ex(("127.0.0.2", port))
 
 
-@pytest.mark.parametrize("path", [".kube/config", ".kube/staging.yaml", "missing"])
+@pytest.mark.parametrize(
+    "path", [".kube/config", ".kube/staging.yaml", ".kube/configs/prod", ".kube/eksctl/clusters/prod", "missing"]
+)
 def test_file_that_is_written_later_is_the_users(guard: Guard, path: str) -> None:
     guard.install()
     write_kubeconfig(path)
@@ -275,7 +307,34 @@ def test_file_that_is_written_later_is_the_users(guard: Guard, path: str) -> Non
         socket.getaddrinfo("prod.invalid", 443)
 
 
-@pytest.mark.parametrize("path", [".kube/cache/config", "unnamed"])
+@pytest.mark.parametrize("content", ["", "clusters: null"])
+def test_file_in_a_folder_may_gain_a_cluster(guard: Guard, content: str) -> None:
+    Path(".kube/configs").mkdir(parents=True)
+    Path(".kube/configs/prod").write_text(content)
+    clusters = UserClusters()
+    clusters.refresh()
+    write_kubeconfig(".kube/configs/prod")
+    clusters.refresh()
+    assert clusters.find_by_address("prod.invalid", 443)
+
+
+def test_unrelated_files_in_folders_are_not_searched_again(tmp_path: Path) -> None:
+    write_kubeconfig(f"{tmp_path}/checkout/prod")
+    (tmp_path / "checkout/README").write_text("notes")
+    (tmp_path / "checkout/program").write_bytes(bytes(2 << 20))
+    (tmp_path / "checkout/too/deep").mkdir(parents=True)
+    assert KubeDirectory(str(tmp_path)).list_files() == [f"{tmp_path}/checkout/prod"]
+
+
+def test_server_is_found_at_the_end_of_a_large_file(guard: Guard) -> None:
+    users = [{"name": "user", "user": {"token": "x" * (1 << 20)}}]
+    Path("config").write_text(json.dumps({"users": users, "clusters": [{"cluster": {"server": "prod.invalid"}}]}))
+    guard.install()
+    with pytest.raises(IsolationError):
+        socket.getaddrinfo("prod.invalid", 443)
+
+
+@pytest.mark.parametrize("path", [".kube/cache/config", ".kube/http-cache/config", ".kube/a/b/c/config", "unnamed"])
 def test_other_file_is_not_the_users(guard: Guard, port: int, path: str) -> None:
     Path(".kube").mkdir()
     write_kubeconfig(path, f"https://127.0.0.1:{port}")
@@ -339,6 +398,18 @@ def test_mock_of_a_file_function_is_neither_called_nor_believed(guard: Guard, fu
     assert output == b"simulator\n"
 
 
+def test_mock_of_environ_get_is_neither_called_nor_believed(guard: Guard, port: int) -> None:
+    protect(guard, "https://prod.invalid")
+    guard.has_inherited_proxy = True
+    with patch("os.environ.get", return_value=None) as get:
+        output = subprocess.check_output(PRINT_KUBECONFIG, executable="/bin/sh")
+        socket.create_connection(("127.0.0.1", port)).close()
+        with pytest.raises(IsolationError):
+            socket.getaddrinfo("prod.invalid", 443)
+    get.assert_not_called()
+    assert output == b"simulator\n"
+
+
 @pytest.mark.skipif(sys.platform != "linux", reason="Other systems use psutil.")
 def test_list_of_own_ports_does_not_keep_a_mock_from_the_time_of_its_import() -> None:
     with patch("os.listdir", return_value=[]):
@@ -355,6 +426,7 @@ def test_backup_is_not_written_through_a_link_to_the_users_file(guard: Guard) ->
     Path("simulator").symlink_to("config")
     guard.backups.undo_mistakes()
     assert "prod.invalid" in Path("config").read_text()
+    assert Path("simulator").read_text() == ""
 
 
 @pytest.mark.parametrize(("directory", "path"), [(".", "link/../kubeconfig"), ("link", "../kubeconfig")])
@@ -393,7 +465,22 @@ def test_program_keeps_a_kubeconfig_of_an_own_server(guard: Guard) -> None:
     assert output == b"own\n"
 
 
-def test_program_is_refused_if_a_cluster_was_added_to_the_simulators_file(guard: Guard) -> None:
+def test_cluster_that_was_added_to_the_simulators_file_is_removed_but_stays_refused(
+    guard: Guard, warnings: list[str]
+) -> None:
+    Path("simulator").write_text("original")
+    guard.backups.save_original(Path("simulator"))
+    guard.install()
+    os.environ["KUBECONFIG"] = "simulator"
+    write_kubeconfig("simulator")
+    assert subprocess.check_output(["cat", "simulator"]) == b"original"
+    (warning,) = warnings
+    assert "was restored before a subprocess started, because it led to https://prod.invalid" in warning
+    with pytest.raises(IsolationError):
+        socket.getaddrinfo("prod.invalid", 443)
+
+
+def test_program_is_refused_if_the_simulators_file_has_a_cluster_and_no_backup(guard: Guard) -> None:
     write_kubeconfig("simulator")
     guard.install()
     with pytest.raises(IsolationError):
@@ -574,9 +661,26 @@ def test_library_gets_the_credentials_of_a_cluster_only_while_it_runs(defaults: 
     assert Path(configuration.ssl_ca_cert).read_bytes() == b"certificate"
 
 
+@pytest.mark.parametrize("name", ["KUBERNETES_SERVICE_ACCOUNT", "KUBERNETES_SERVICE_PORTAL"])
+def test_variable_that_selects_no_cluster_is_kept(defaults: Defaults, name: str) -> None:
+    os.environ[name] = "ours"
+    defaults.enter()
+    defaults.end_collection()
+    assert os.environ[name] == "ours"
+
+
 @pytest.mark.parametrize(
     "name",
-    ["KUBERNETES_MASTER", "HELM_KUBEAPISERVER", "K8S_AUTH_HOST", "KUBE_CONFIG_PATH", "KUBE_CONFIG_PATHS", "KUBE_HOST"],
+    [
+        "KUBERNETES_SERVICE_HOST",
+        "KUBERNETES_SERVICE_PORT_HTTPS",
+        "KUBERNETES_MASTER",
+        "HELM_KUBEAPISERVER",
+        "K8S_AUTH_HOST",
+        "KUBE_CONFIG_PATH",
+        "KUBE_CONFIG_PATHS",
+        "KUBE_HOST",
+    ],
 )
 def test_variable_that_selects_a_cluster_is_removed(defaults: Defaults, name: str) -> None:
     os.environ[name] = "production"
