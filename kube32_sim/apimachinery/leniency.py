@@ -19,6 +19,8 @@ SD_SCHEMA: JsonObject = {
     "properties": {"claim": {"description": "Name of the directory.", "type": "string"}},
     "type": "object",
 }
+# Go drops an empty list, but to kube32's scheduler, a Node that lists no images differs from one without the list.
+KEPT_EMPTY_LIST = ("io.k8s.api.core.v1.NodeStatus", "images")
 UNKNOWN_SUFFIX_MSG = "has an unrecognized suffix and counts as 0 in kube32; use Ki, Mi, Gi, k, M, G or m"
 
 BOARD_DOMAINS = ("esp32.io/", "esp.io/", "hardware.kube32.io/")

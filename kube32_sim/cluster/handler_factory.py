@@ -33,7 +33,11 @@ from kube32_sim.cluster.initial_state import InitialState
 from kube32_sim.cluster.profile import Profile
 from kube32_sim.cluster.simulation import SimulationParts
 from kube32_sim.features.boards.external_faults import wrap_with_node_faults
-from kube32_sim.features.boards.kubelet_requests import wrap_with_annotation_reads, wrap_with_minimal_responses
+from kube32_sim.features.boards.kubelet_requests import (
+    wrap_with_annotation_reads,
+    wrap_with_log_checks,
+    wrap_with_minimal_responses,
+)
 from kube32_sim.features.boards.lease_warning import wrap_with_second_kubelet_warning
 from kube32_sim.features.boards.overcommit import OvercommitDetector
 from kube32_sim.features.dashboard import wrap_with_summaries
@@ -178,7 +182,7 @@ def _list_inner_middleware(
     ):
         middleware.append(OvercommitDetector(store, api.recorder.record).wrap)
     if profile.firmware.api.guards_kubelet_requests:
-        middleware.append(partial(wrap_with_annotation_reads, api.registry))
+        middleware += (partial(wrap_with_annotation_reads, api.registry), partial(wrap_with_log_checks, api.registry))
     hints = KubectlHints(
         api.registry,
         simulation.runtime,

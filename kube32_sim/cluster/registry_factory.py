@@ -40,7 +40,9 @@ from kube32_sim.features.boards.module_warnings import ModuleCheck
 from kube32_sim.features.boards.node_type_hook import NodeTypeHook
 from kube32_sim.features.boards.pod_warnings import PodWarningHook
 from kube32_sim.features.boards.rollout_warning import RolloutWarningHook
-from kube32_sim.features.boards.workload_counts import WorkloadCountHook
+from kube32_sim.features.boards.workload_counts import GenerationHook, WorkloadCountHook
+from kube32_sim.features.strict.bare_responses import HiddenFieldHook
+from kube32_sim.features.strict.dependents import DependentsHook
 from kube32_sim.features.strict.field_warnings import FieldWarningHook
 from kube32_sim.features.strict.refused_writes import OwnedReplicaSetHook, RefusedFieldHook, SecondRolloutHook
 from kube32_sim.features.strict.served import get_served_api
@@ -146,6 +148,7 @@ def _select_write_rules(profile: Profile, *, has_scheduler: bool, binds_on_creat
         drops_misplaced_status=profile.firmware.api.guards_kubelet_requests,
         force_status_writes=binds_on_creation,
         ignores_repeated_deletions=profile.firmware.api.ignores_repeated_deletions,
+        keeps_zero_scale=profile.api.lenient and profile.traits.has_upstream_workloads,
         moves_evicted_pods=profile.api.kube32_group and has_scheduler,
         replaces_node_leases=not profile.firmware.api.checks_versions,
         requeues_victims=profile.scheduler == "kestrel",
@@ -228,9 +231,15 @@ def _build_board_hooks(
     if profile.api.lenient or "node-lifecycle" in profile.controllers:
         hooks.append(LeaseWarningHook(state.store, state.clock))
     if profile.api.lenient and "deployment" in profile.controllers:
-        hooks.append(WorkloadCountHook())
+        hooks.append(WorkloadCountHook(has_upstream_workloads=profile.traits.has_upstream_workloads))
+    if profile.api.lenient and profile.traits.has_upstream_workloads:
+        hooks.append(GenerationHook())
     if profile.api.strict:
         hooks += (FlashUsage(state.store, profile.firmware), VerbatimWriteHook(profile.firmware))
+        if profile.firmware.api.has_bare_responses:
+            hooks.append(HiddenFieldHook())
+    elif profile.api.warn_about_boards and "garbage-collector" in profile.controllers:
+        hooks.append(DependentsHook(state.store, state.table, get_served_api(profile.firmware)))
     if profile.api.warn_about_boards:
         hooks.append(FieldWarningHook(state.store, profile.firmware, scheduler=scheduler))
     return hooks

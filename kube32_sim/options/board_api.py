@@ -24,6 +24,8 @@ class BoardApi:
         refuses_unsupported_fields: Many fields that it cannot honor get a 422, instead of being ignored.
         refuses_second_rollout: A new FirmwareRollout gets a conflict while another is in progress, and not later.
         guards_kubelet_requests: A kubelet can name its node in a request, and can ask for a smaller response.
+        has_bare_responses: It adds no blank `spec` or `status`, and answers a completed deletion with a Status. Older
+            versions are similar, but `--strict` does not imitate that for them.
         omits_portless_pods: Endpoints leave out a pod that has none of their Service's named target ports.
         sets_host_names: A module finds `spec.hostname` in HOSTNAME, and can call one pod of a headless Service.
         has_display_functions: A module can import the host functions that 0.1.0 lacks, most of which draw.
@@ -45,6 +47,7 @@ class BoardApi:
     refuses_unsupported_fields: bool = False
     refuses_second_rollout: bool = False
     guards_kubelet_requests: bool = False
+    has_bare_responses: bool = False
     omits_portless_pods: bool = False
     sets_host_names: bool = False
     has_display_functions: bool = False
@@ -67,6 +70,7 @@ RELEASE_0_2_API = BoardApi(
     refuses_unsupported_fields=True,
     refuses_second_rollout=True,
     guards_kubelet_requests=True,
+    has_bare_responses=True,
     omits_portless_pods=True,
     sets_host_names=True,
     has_display_functions=True,

@@ -21,8 +21,9 @@ from kube32_sim.apis.core.quota_usage import list_attributes_class_names
 from kube32_sim.client import CLAIMS, PODS, VOLUME_ATTRIBUTES_CLASSES, VOLUMES, Resource
 from kube32_sim.client.runtime.controller import Controller, Lister, ReconcileResult
 
+CLAIM_PROTECTION = "kubernetes.io/pvc-protection"
 _FINALIZERS = {
-    CLAIMS: "kubernetes.io/pvc-protection",
+    CLAIMS: CLAIM_PROTECTION,
     VOLUMES: "kubernetes.io/pv-protection",
     VOLUME_ATTRIBUTES_CLASSES: "kubernetes.io/vac-protection",
 }

@@ -33,6 +33,7 @@ class WriteRules(NamedTuple):
         board_grace_period: The seconds that replace `terminationGracePeriodSeconds` for a pod on a board, if any.
         cascade_by_default: A deletion without a propagation policy deletes the dependents of every kind.
         force_status_writes: A status report creates a revision even if it changes nothing.
+        keeps_zero_scale: A Scale has `spec.replicas` even if that is 0.
         moves_evicted_pods: An eviction migrates a Wasm pod if it can, instead of deleting it.
         requeues_victims: A pod that the scheduler has marked as preempted is queued again instead of being removed.
         drops_misplaced_status: A board's patch of a pod itself succeeds, although its status has no effect.
@@ -48,6 +49,7 @@ class WriteRules(NamedTuple):
     board_grace_period: int | None = None
     cascade_by_default: bool = True
     force_status_writes: bool = False
+    keeps_zero_scale: bool = False
     moves_evicted_pods: bool = False
     requeues_victims: bool = False
     drops_misplaced_status: bool = False

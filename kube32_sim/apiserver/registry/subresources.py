@@ -94,7 +94,11 @@ async def update(registry: Registry, request: WriteRequest, body: JsonObject) ->
 
 async def get_scale(registry: Registry, request: WriteRequest) -> JsonObject:
     stored = await convert_stored(request.resource_type, registry.get(request))
-    return scale.to_scale(request.resource_type, stored.get_object())
+    return _complete_scale(registry, scale.to_scale(request.resource_type, stored.get_object()))
+
+
+def _complete_scale(registry: Registry, body: JsonObject) -> JsonObject:
+    return body | {"spec": {"replicas": 0} | body["spec"]} if registry.rules.keeps_zero_scale else body
 
 
 async def put_scale(
@@ -107,7 +111,7 @@ async def put_scale(
     def apply(shared: JsonObject) -> JsonObject:
         current: JsonObject = orjson.loads(orjson.dumps(shared))
         before = scale.to_scale(resource_type, current, scale.UNSET_REPLICAS)
-        after = transform(scale.to_scale(resource_type, current, scale.UNSET_REPLICAS))
+        after = transform(_complete_scale(registry, scale.to_scale(resource_type, current, scale.UNSET_REPLICAS)))
         if request.strict and registry.rules.ignores_stale_versions:
             after["metadata"].pop("resourceVersion", None)
         registry.fields.update_scale(writer, current, before, after)
@@ -156,7 +160,7 @@ async def _write_scale(registry: Registry, request: WriteRequest, apply: Transfo
         to_parent,
     )
     result = await registry.patch(request._replace(subresource=""), apply, managed=True, view=view)
-    return scale.to_scale(request.resource_type, result.get_object(), 0)
+    return _complete_scale(registry, scale.to_scale(request.resource_type, result.get_object(), 0))
 
 
 def _strip_scale_type_meta(resource_type: ResourceType, obj: JsonObject) -> JsonObject:

@@ -10,6 +10,7 @@ from kube32_sim.apiserver.endpoints.non_resource import NonResourceHandler
 from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext, read_body
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.features.strict import surface
+from kube32_sim.features.strict.bare_responses import BareResponses
 from kube32_sim.features.strict.documents import Kube32DocumentHandler
 from kube32_sim.features.strict.served import get_served_api
 from kube32_sim.features.strict.watches import StreamLimiter
@@ -27,6 +28,7 @@ class StrictFilter:
         self._full_documents = documents
         self._documents = Kube32DocumentHandler(registry.table, firmware)
         self._streams = StreamLimiter(registry.store, firmware)
+        self._bare = BareResponses(registry.table, registry.store) if firmware.api.has_bare_responses else None
         self._deferred_writes = registry.clock.deferred_writes
 
     def check(self, request: web.BaseRequest, info: RequestInfo, user: User) -> None:
@@ -54,6 +56,8 @@ class StrictFilter:
         if surface.is_exempt(context.request, info):
             return await handler(context, accept)
         context.strict = True
+        if self._bare is not None:
+            context.codec = self._bare.select_codec(context)
         if not info.subresource:
             accept = _replace_unknown_accept(accept)
         if info.verb == "watch" or (
@@ -68,7 +72,10 @@ class StrictFilter:
                 info, surface.parse_body(context, data)
             ):
                 raise error
-        return await handler(context, accept)
+        response = await handler(context, accept)
+        if self._bare is not None and info.verb == "delete":
+            self._bare.report_deletion(context, response)
+        return response
 
 
 def _replace_unknown_accept(accept: str) -> str:

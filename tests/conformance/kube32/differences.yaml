@@ -158,7 +158,6 @@
     api.stored_fields:
       "nodeName of an unschedulable pod": null
       "a Pod has": {"spec.restartPolicy": true}
-      "a Service has": {"status": true}
       "a Deployment has": {"spec.strategy": true}
       "a Job has": {"spec.selector": true, "metadata.labels": true}
       "Endpoints have a uid": true
@@ -174,6 +173,7 @@
   firmwares: ["baseline", "0.1"]
   facts:
     api.stored_fields:
+      "a Service has": {"status": true}
       "a Namespace has": {"metadata.labels": true}
       "a Scale has": {"metadata.uid": true, "metadata.resourceVersion": true, "status.selector": true}
       "a create keeps uid and status": [false, false]
@@ -225,12 +225,8 @@
   facts:
     api.verbs:
       "delete a Namespace": [200, "Namespace"]
-      "delete a Pod": [200, "Pod"]
-      "delete a Service": [200, "Service"]
     api.watches:
       "a pod's life, as its kubelet sees it": ["ADDED p", "MODIFIED p", "MODIFIED p", "MODIFIED p", "DELETED p"]
-    kubelets.python_models:
-      "delete a Service": "returns"
 
 - reason: Deletions follow Kubernetes' rules, and return what its clients parse.
   firmwares: ["baseline", "0.1"]
@@ -242,7 +238,11 @@
       "a Node after a DELETE of its status": 200
       "the namespace default": 403
     api.verbs:
+      "delete a Pod": [200, "Pod"]
+      "delete a Service": [200, "Service"]
       "get, patch and delete a missing Lease": [404, 404, 404]
+    kubelets.python_models:
+      "delete a Service": "returns"
     jobs.parallelism:
       "the Job is deleted: pods": {"a Pending v1 terminating": 2}
     kubectl.drain:
@@ -313,10 +313,15 @@
   facts:
     api.events:
       "keeps its name and labels": [true, true]
-      "has an eventTime": false
       "Events after three equal ones": 3
     node_lifecycle.recovery:
       "Events": ["Normal NodeReady", "Warning NodeNotReady"]
+
+- reason: Events are Kubernetes' own, and are stored as clients write them.
+  firmwares: ["baseline", "0.1"]
+  facts:
+    api.events:
+      "has an eventTime": false
 
 - reason: An ExternalName Service has no endpoints, even with a selector.
   facts:
@@ -492,12 +497,54 @@
     strict_mode.served_resources:
       "/api/v1": ["configmaps", "endpoints", "events", "limitranges", "namespaces", "namespaces/finalize", "nodes", "nodes/proxy", "nodes/status", "persistentvolumeclaims", "persistentvolumeclaims/status", "pods", "pods/eviction", "pods/log", "pods/status", "resourcequotas", "resourcequotas/status", "secrets", "serviceaccounts", "serviceaccounts/token", "services"]
 
-- reason: Deletions follow Kubernetes' rules, and return what its clients parse.
+- reason: Upstream's controllers keep their rules where a program rarely depends on kube32's. The manual lists these.
   firmwares: ["0.2"]
   facts:
-    release_clients.python_workloads:
-      "delete persistent_volume_claim": "returns"
-      "delete resource_quota": "returns"
+    release_recovery.stateful_updates:
+      "pods that maxUnavailable 2 replaces at once": 1
+      "it shrinks while its first pod is unready": false
+    release_recovery.ownership:
+      "DaemonSet keeps a relabeled pod": false
+      "StatefulSet keeps a relabeled pod": false
+      "Job keeps a relabeled pod": false
+      "DaemonSet adopts a pod": true
+      "StatefulSet adopts a pod": true
+      "Deployment adopts a ReplicaSet": true
+      "active Jobs after one by hand": 0
+    release_recovery.stopping_pods:
+      "a controller deletes a pod without a grace period": []
+      "an evicted pod has DisruptionTarget": true
+      "a ReplicaSet's conditions during a backoff": []
+      "a deleted claim of a finished pod": 200
+    release_reads.life_of_each_kind:
+      "quota: new status": null
+      "autoscaler: idle status": {"conditions": ["AbleToScale", "ScalingActive"], "currentMetrics": [], "currentReplicas": 0, "desiredReplicas": 0, "observedGeneration": 1}
+
+- reason: Without strict mode, deletions follow Kubernetes' rules, and get a warning if kube32's differ.
+  firmwares: ["0.2"]
+  mode: default
+  facts:
+    release_recovery.deleted_owners:
+      "an orphaned pod": ["a Running v1"]
+      "a ConfigMap after its Job": 404
+
+- reason: Only strict mode answers as barely as kube32.
+  firmwares: ["0.2"]
+  mode: default
+  facts:
+    api.verbs:
+      "delete a Pod": [200, "Pod"]
+      "delete a Service": [200, "Service"]
+    api.stored_fields:
+      "a Service has": {"status": true}
+    api.events:
+      "has an eventTime": false
+
+- reason: A board's short history limits only watches.
+  firmwares: ["0.2"]
+  facts:
+    release_reads.list_at_a_version:
+      "code after 34 changes": 200
 
 - reason: Imitating this would only break Helm, whereas our warning names the remedy.
   firmwares: ["0.2"]

@@ -63,6 +63,8 @@ TRUE_OF_EVERY_FIRMWARE = (
     # Requests and limits
     "understands only {}=true",
     "uploads new lines shortly after",
+    "kube32 has no garbage collector",
+    "kube32 ignores --cascade=orphan",
     "does not serve /watch/ paths",
     "kube32 requires the request body",
     "kube32 requires metadata.name",

@@ -226,6 +226,7 @@ class AutoscalerController(Controller):
             if last.status.get("lastScaleTime") != status.get("lastScaleTime"):
                 del history.changes[-1:]  # The API rejected the change.
         run = AutoscalerEvaluation(autoscaler, now, history, dict(status))
+        run.status["observedGeneration"] = autoscaler["metadata"].get("generation")  # Only kube32 counts them.
         self._latest[key] = run
         try:
             self._evaluate(run, lister)

@@ -149,10 +149,10 @@ class _StatefulSetSync:
         self._templates = {
             item["metadata"]["name"]: get_revision_template(item) for item in (*history.revisions, history.latest)
         }
-        self._update = history.latest["metadata"]["name"]
+        self._update: str = history.latest["metadata"]["name"]
         current = self._status.get("currentRevision")
         # The current revision is unset at first, and a user may have deleted or damaged it.
-        self._current = current if "spec" in self._templates.get(current, ()) else self._update
+        self._current: str = current if "spec" in self._templates.get(current, ()) else self._update
 
     def run(self) -> ReconcileResult:
         self._backoffs.retain(self._is_failing)

@@ -131,7 +131,8 @@ class DiagnosticDecoder:
                 self._fields.append(name)
                 typed = self._decode_at(f".{name}" if self._path else name, entry.type, item)
                 self._fields.pop()
-                if typed or (entry.keep_zero and typed is not None):
+                keeps_zero = entry.keep_zero or (self._lenient and (struct.key, name) == leniency.KEPT_EMPTY_LIST)
+                if typed or (keeps_zero and typed is not None):
                     decoded[name] = typed
         self._struct = outer
         for name, kind in struct.always_written_fields:

@@ -7,7 +7,7 @@ caller can fall back to `diagnose`.
 from collections.abc import Callable
 from typing import Any
 
-from kube32_sim.apimachinery import gotime
+from kube32_sim.apimachinery import gotime, leniency
 from kube32_sim.apimachinery.serializer.decode import scalars
 from kube32_sim.apimachinery.serializer.decode.types import GoField, GoStruct, GoType, get_struct
 from kube32_sim.apimachinery.util.caches import memoize_short_strings
@@ -75,7 +75,10 @@ class _FieldDecoders(dict[str, _FieldDecoder]):
         field = self._struct.get_field(name)
         if field is None:
             raise SlowPathRequiredError
-        entry = self[name] = _compile_field(field)
+        exact, keep, decode = _compile_field(field)
+        if (self._struct.key, name) == leniency.KEPT_EMPTY_LIST:  # Only `diagnose` knows whether it is lenient.
+            decode = _require_slow_path_if_empty(decode)
+        entry = self[name] = exact, keep, decode
         return entry
 
 
@@ -105,6 +108,10 @@ def get_decoder(go_type: GoType) -> Decoder:
 
 def _require_slow_path(value: Any) -> Any:
     raise SlowPathRequiredError
+
+
+def _require_slow_path_if_empty(decode: Decoder) -> Decoder:
+    return lambda value: decode(value) if value else _require_slow_path(value)
 
 
 def _build_list_decoder(elem: GoType) -> Decoder:

@@ -120,10 +120,10 @@ class ImportValidator:
         del value["apiVersion"], value["kind"]
         obj = self._decode(value, kind, resource_type)
         resource_type.strategy.after_decode(obj, value)
-        if resource_type.group_resource in workload_counts.COUNTS and value.get("status"):
-            # Decoding has dropped the counts of 0 that kube32 writes.
-            saved = (name for name in workload_counts.COUNTS[resource_type.group_resource] if name in value["status"])
-            obj["status"] = dict.fromkeys(saved, 0) | obj["status"]
+        if (zeros := workload_counts.ZEROS.get(resource_type.group_resource)) and value.get("status"):
+            # Decoding has dropped the zeros that kube32 writes.
+            saved = {name: zero for name, zero in zeros.items() if value["status"].get(name) == zero}
+            obj["status"] = saved | obj["status"]
         metadata = obj.setdefault("metadata", {})
         metadata.pop("resourceVersion", None)
         metadata.pop("selfLink", None)
