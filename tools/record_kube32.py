@@ -98,14 +98,8 @@ def compare_random_decisions(build_server: BuildServer, firmware: str, count: in
         sys.exit(1)
 
 
-def main(arguments: list[str]) -> None:
-    parser = argparse.ArgumentParser(prog="python -m tools.record_kube32", description=__doc__)
-    task = parser.add_mutually_exclusive_group()
-    task.add_argument("names", nargs="*", help="Modules or scenarios, as in jobs or jobs.failures. Defaults to all.")
-    task.add_argument("--random", type=int, metavar="N", help="Save nothing, but compare N new scheduling decisions.")
-    options = parser.parse_args(arguments)
-    if options.random is not None and options.random < 1:
-        parser.error("--random needs a positive number")
+def isolate_program(parser: argparse.ArgumentParser) -> BuildServer:
+    """Move this process into a private network, and return what starts the program in KUBE32_BIN there."""
     program = Path(os.environ.get("KUBE32_BIN", "")).absolute()
     if not (program.is_file() and os.access(program, os.X_OK)):
         parser.error("set KUBE32_BIN to the path of kube32's host simulator")
@@ -115,7 +109,18 @@ def main(arguments: list[str]) -> None:
         network = PrivateNetwork()
     except OSError as error:
         sys.exit(f"refusing to run kube32 without a private network, which needs user namespaces: {error}")
-    build_server = partial(HostSimulator, program=program, network=network)
+    return partial(HostSimulator, program=program, network=network)
+
+
+def main(arguments: list[str]) -> None:
+    parser = argparse.ArgumentParser(prog="python -m tools.record_kube32", description=__doc__)
+    task = parser.add_mutually_exclusive_group()
+    task.add_argument("names", nargs="*", help="Modules or scenarios, as in jobs or jobs.failures. Defaults to all.")
+    task.add_argument("--random", type=int, metavar="N", help="Save nothing, but compare N new scheduling decisions.")
+    options = parser.parse_args(arguments)
+    if options.random is not None and options.random < 1:
+        parser.error("--random needs a positive number")
+    build_server = isolate_program(parser)
     firmware = read_firmware(build_server)
     if options.random is None:
         update_recording(build_server, firmware, options.names)

@@ -250,7 +250,7 @@ def _build_firmware_hooks(profile: Profile, store: Store) -> list[KindHook]:
     board_api = profile.firmware.api
     hooks: list[KindHook] = []
     if board_api.refuses_unsupported_fields:
-        hooks += (OwnedReplicaSetHook(), RefusedFieldHook())
+        hooks += (OwnedReplicaSetHook(), RefusedFieldHook(profile.firmware))
     if board_api.refuses_second_rollout:
         hooks.append(SecondRolloutHook(store))
     elif not profile.api.strict:

@@ -63,6 +63,7 @@ from kube32_sim.features.faults.scenario import VERBS, Verb
 from kube32_sim.features.history.request_log import ClientRequest
 from kube32_sim.features.pacing.concurrent_code import has_concurrent_code
 from kube32_sim.features.strict.served import get_served_api
+from kube32_sim.features.strict.surface import BodyForm
 from kube32_sim.features.strict.warnings import list_ignored_field_warnings
 from kube32_sim.kubelet.runtime.exec_functions import ExecFunction
 from kube32_sim.kubelet.runtime.explain import list_local_program_hints
@@ -122,13 +123,18 @@ class ClusterOperations:
             texts = list_ignored_field_warnings(resource_type.group_resource, body, stored, rules)
             self._warn(resource_type, get_name(stored), texts)
 
-    def _check_strict(self, verb: str, resource_type: ResourceType, body: JsonObject, subresource: str = "") -> None:
+    def _check_strict(
+        self, form: BodyForm, resource_type: ResourceType, body: JsonObject, subresource: str = ""
+    ) -> None:
         """In strict mode, raise `ApiError` if real kube32 would reject this write.
 
         Size limits are checked separately, by the registry.
         """
         served = get_served_api(self.engine.profile.firmware)
-        if self.engine.options.strict and (error := served.check_write(verb, resource_type, body, subresource)):
+        verb = "create" if form == "create" else "patch"
+        if self.engine.options.strict and (
+            error := served.check_write(verb, resource_type, body, subresource, form=form)
+        ):
             raise error
 
     def _note_write(self, resource_type: ResourceType, namespace: str, name: object) -> None:
@@ -265,7 +271,7 @@ class ClusterOperations:
             )
         target_namespace = self._resolve_namespace(obj, namespace) if resource_type.namespaced else ""
         self._note_write(resource_type, target_namespace, name)
-        self._check_strict("patch", resource_type, obj)
+        self._check_strict("apply", resource_type, obj)
         if not resource_type.is_stored:
             return await self._apply_virtual(Reference(resource_type, target_namespace, name), obj)
         warnings: list[str] = []
@@ -335,7 +341,7 @@ class ClusterOperations:
             choices = f"must be one of {', '.join(patchable)}" if patchable else "none can be patched"
             raise UsageValueError(f"invalid subresource {subresource!r} of {target.resource_type.plural}: {choices}")
         await self._wait_until_idle()
-        self._check_strict("patch", target.resource_type, body, subresource)
+        self._check_strict("merge", target.resource_type, body, subresource)
         stored = await self._client.patch(
             target.resource,
             target.namespace,

@@ -69,7 +69,7 @@ class StrictFilter:
             data = await read_body(context.request)
             # The size of a chunked body is known only now.
             if error := surface.check_body_size(len(data)) or self._served.check_body(
-                info, surface.parse_body(context, data)
+                info, surface.parse_body(context, data), surface.get_body_form(context, data)
             ):
                 raise error
         response = await handler(context, accept)

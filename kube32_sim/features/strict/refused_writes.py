@@ -2,33 +2,32 @@
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.group_resources import FIRMWARE_ROLLOUTS, REPLICA_SETS
+from kube32_sim.apimachinery.group_resources import EVENTS, FIRMWARE_ROLLOUTS, REPLICA_SETS
 from kube32_sim.apimachinery.meta import get_controller_of, get_nested
 from kube32_sim.apimachinery.output.terminal import format_names
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apiserver.registry.write import KindHook, Write
 from kube32_sim.features.strict.field_warnings import MAX_NAMED_FIELDS, group_paths
-from kube32_sim.features.strict.refusals import REFUSALS, find_refusals
+from kube32_sim.features.strict.refusals import find_refusals
+from kube32_sim.features.strict.served import get_served_api
 from kube32_sim.features.strict.surface import describe_rejection, is_from_controller
+from kube32_sim.options import Firmware
 from kube32_sim.storage.interface import Store
 
 
 class RefusedFieldHook(KindHook):
-    """Hook that applies `REFUSALS` to the fields that a client's write adds."""
+    """Hook that applies the rules of `refusals.py` to the fields that a client's write adds."""
 
-    resources = REFUSALS.keys()
+    def __init__(self, firmware: Firmware) -> None:
+        self.resources = get_served_api(firmware).resources.keys() - {EVENTS, ("events.k8s.io", "events")}
 
     def prepare(self, write: Write) -> None:
         request = write.request
         if request.subresource or is_from_controller(request):
             return
         resource_type = request.resource_type
-        refused = find_refusals(resource_type.group_resource, write.obj)
-        if refused and write.old is not None:
-            # The server's defaults are in the stored object, and one from a snapshot must stay editable.
-            for path in find_refusals(resource_type.group_resource, write.old):
-                refused.pop(path, None)
+        refused = find_refusals(resource_type.group_resource, write.obj, write.old)
         if refused and request.strict:
             causes = [errors.forbidden_field(path, reason) for path, reason in refused.items()]
             raise errors.invalid(resource_type.group, resource_type.kind, request.name, causes[:MAX_NAMED_FIELDS])

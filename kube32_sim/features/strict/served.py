@@ -44,8 +44,9 @@ from kube32_sim.apimachinery.paths import RequestInfo
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis import sim
-from kube32_sim.features.strict.refusals import ROLE_BINDINGS, find_refused_quantity
-from kube32_sim.features.strict.surface import BODY_VERBS
+from kube32_sim.features.strict.refusals import ROLE_BINDINGS
+from kube32_sim.features.strict.refused_bodies import check_values, drop_nulls
+from kube32_sim.features.strict.surface import BODY_VERBS, BodyForm
 from kube32_sim.options import Firmware
 
 _READ_ONLY = ("get", "list")
@@ -211,15 +212,16 @@ class ServedApi:
             return self._api.decodes_pod_protobuf
         return self.resources[info.group, info.plural].protobuf
 
-    def check_body(self, info: RequestInfo, body: Any) -> ApiError | None:
+    def check_body(self, info: RequestInfo, body: Any, form: BodyForm) -> ApiError | None:
         """Check a parsed request body, which is None if it is neither JSON nor protobuf."""
         if body is None:
             return errors.bad_request("kube32 requires the request body to be valid JSON")
         is_status_patch = (info.verb, info.plural, info.subresource) == ("patch", "pods", "status")
         if is_status_patch and self._api.guards_kubelet_requests and not _patches_only_status(body):
             return ApiError(422, "Invalid", "kube32 allows no labels, annotations or spec in a patch of a pod's status")
-        if self._api.refuses_unsupported_fields and (reason := find_refused_quantity((info.group, info.plural), body)):
-            return ApiError(422, "Invalid", reason)
+        reads_values = self._api.refuses_unsupported_fields and not info.subresource
+        if reads_values and (error := check_values((info.group, info.plural), body, form)):
+            return error
         if info.verb != "create":
             return None
         if info.plural != "events" and not get_nested(body, "metadata.name"):
@@ -229,7 +231,7 @@ class ServedApi:
         return None
 
     def check_write(
-        self, verb: str, resource_type: ResourceType, body: JsonObject, subresource: str = ""
+        self, verb: str, resource_type: ResourceType, body: JsonObject, subresource: str = "", *, form: BodyForm
     ) -> ApiError | None:
         """Check a write that does not arrive over HTTP. The registry checks the sizes and the fields."""
         if resource_type.group == sim.GROUP:
@@ -243,7 +245,14 @@ class ServedApi:
             plural=resource_type.plural,
             subresource=subresource,
         )
-        return self.check_resource(info) or (self.check_body(info, body) if resource_type.is_stored else None)
+        return self.check_resource(info) or (self.check_body(info, body, form) if resource_type.is_stored else None)
+
+    def check_manifest(self, verb: str, resource_type: ResourceType, manifest: JsonObject) -> ApiError | None:
+        """Check the `create` or `patch` that `kubectl apply` would send for a manifest. It sends no nulls to store."""
+        if verb == "patch":
+            return self.check_write(verb, resource_type, manifest, form="strategic")
+        error = self.check_write(verb, resource_type, manifest, form="create")
+        return error and self.check_write(verb, resource_type, drop_nulls(manifest, "strategic"), form="create")
 
 
 def _patches_only_status(patch: Any) -> bool:

@@ -1,7 +1,7 @@
 """Define the limits of a control plane on a board with PSRAM, and the other rules that every version of kube32 has."""
 
 from itertools import chain
-from typing import Any
+from typing import Any, Literal
 
 import orjson
 from aiohttp import hdrs, web
@@ -14,6 +14,9 @@ from kube32_sim.apis import sim
 from kube32_sim.apiserver.endpoints import bodies
 from kube32_sim.apiserver.endpoints.request_context import RequestContext
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
+
+type BodyForm = Literal["create", "replace", "apply", "merge", "strategic", "json", "protobuf"]
+"""What a body is: a new or a whole object in JSON, one of the four kinds of patch, or an object in protobuf."""
 
 MAX_HEAD_BYTES = 4 << 10
 MAX_BODY_BYTES = 2 << 20
@@ -28,6 +31,11 @@ WATCH_SECONDS = 1800
 BOOKMARK_SECONDS = 30.0
 
 BODY_VERBS = ("create", "update", "patch")
+_PATCH_FORMS: dict[str, BodyForm] = {
+    "application/apply-patch+yaml": "apply",
+    "application/json-patch+json": "json",
+    "application/strategic-merge-patch+json": "strategic",
+}
 _CONTROLLER_USER_PREFIX = "system:serviceaccount:kube-system:"
 
 
@@ -90,6 +98,16 @@ def parse_body(context: RequestContext, data: bytes) -> Any:
         return bodies.decode_untyped(data, "protobuf", expected) if data.startswith(b"k8s\0") else orjson.loads(data)
     except ApiError, orjson.JSONDecodeError:
         return None
+
+
+def get_body_form(context: RequestContext, data: bytes) -> BodyForm:
+    """Return the form of a write's body. kube32 takes any patch that names no other type for a merge patch."""
+    if context.info.verb == "patch":
+        media_type = context.request.headers.get(hdrs.CONTENT_TYPE, "").partition(";")[0]
+        return _PATCH_FORMS.get(media_type.strip(), "merge")
+    if data.startswith(b"k8s\0"):
+        return "protobuf"
+    return "create" if context.info.verb == "create" else "replace"
 
 
 def estimate_stored_size(obj: JsonObject) -> int:

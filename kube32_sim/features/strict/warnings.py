@@ -28,6 +28,7 @@ from kube32_sim.features.strict.ignored_fields import (
     describe_ignored_fields,
     get_ignored_fields,
 )
+from kube32_sim.features.strict.refused_bodies import may_have_refused_values
 from kube32_sim.features.strict.served import ServedApi, get_served_api
 
 _HARDWARE_RESOURCE = re.compile(rb'"(?:requests|limits)":\{[^{}]*"(?:esp32\.io|esp\.io|hardware\.kube32\.io)/')
@@ -136,8 +137,10 @@ def add_board_warning(
     group_resource = resource_type.group_resource
     result = orjson.dumps(stored)
     served = get_served_api(rules.firmware)
-    error = served.check_write(verb, resource_type, body) or _check_stored_size(served, group_resource, result)
+    error = served.check_manifest(verb, resource_type, body) or _check_stored_size(served, group_resource, result)
     messages = _describe_rejection(error)
+    if error is None and verb == "create" and (error := served.check_write(verb, resource_type, body, form="create")):
+        messages.append(f"{error.message}, so real boards would reject this object from Helm 3, which sends nulls")
     ignored = Differences([], is_ignored_here=_lacks_controller(served, group_resource))
     if group_resource in get_ignored_fields(rules.firmware):
         ignored = _describe_ignored_fields(group_resource, body, result, rules)
@@ -172,9 +175,11 @@ def _find_differences(context: RequestContext, data: bytes, result: bytes, rules
         needs_body = error is None and (has_ignored_fields or b'"generateName"' in result)
     else:
         needs_body = has_ignored_fields or b'"generateName"' in data or not data.startswith(b"{")
+        if rules.firmware.api.refuses_unsupported_fields and not needs_body:
+            needs_body = may_have_refused_values(group_resource, data)
     if data and needs_body:
         body = surface.parse_body(context, data)
-        error = error or served.check_body(info, body)
+        error = error or served.check_body(info, body, surface.get_body_form(context, data))
         if has_ignored_fields:
             ignored = _describe_ignored_fields(group_resource, body, result, rules)
     if error is None and data:

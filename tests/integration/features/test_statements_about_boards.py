@@ -25,7 +25,7 @@ LATE = ("0.2",)
 
 PACKAGE = Path(kube32_sim.__file__).parent
 FOLDERS = ("features/strict", "features/hints", "features/boards", "apiserver/admission")
-MODULES_OF_LATE_TEXTS = ("refusals.py",)
+MODULES_OF_LATE_TEXTS = ("refusals.py", "refused_bodies.py", "refused_pods.py")
 MENTIONS_KUBE32 = re.compile(r"(?<![\w./-])(kube32(?![\w./-])|boards?\b)")
 
 TRUE_OF_EVERY_FIRMWARE = (
@@ -93,6 +93,7 @@ CHECKED_ELSEWHERE = {
     "still reports the same allocatable memory": ("baseline",),
     "which kube32 0.1.0 does not provide": EARLY,
     "so on a board every probe fails": LATE,
+    "would reject this object from Helm 3": LATE,
 }
 FIELD_TEXTS = {
     "gives a pod no host name": EARLY,

@@ -10,6 +10,8 @@ from tests.support.kube32_api import WORKER, wasm_pod
 PODS = "/api/v1/namespaces/default/pods"
 APPS = "/apis/apps/v1/namespaces/default"
 BATCH = "/apis/batch/v1/namespaces/default"
+CLAIMS = "/api/v1/namespaces/default/persistentvolumeclaims"
+PREVIEWS = "/apis/sim.kube32.io/v1alpha1/schedulingpreviews"
 TCP_PROBE = {"readinessProbe": {"tcpSocket": {"port": 80}}}
 without_strict = pytest.mark.parametrize("cluster", [False], indirect=True)
 
@@ -139,3 +141,68 @@ def test_handle_is_warned_without_strict(caplog):
     with Cluster(clock="virtual", firmware="0.2") as cluster:
         cluster.apply(web("Deployment", TCP_PROBE))
     assert "real boards would reject this request, because kube32 runs only httpGet probes" in caplog.text
+
+
+def claim_with_null_class(name="data"):
+    spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "8Ki"}}, "storageClassName": None}
+    return objects.manifest("PersistentVolumeClaim", name, spec=spec)
+
+
+async def test_refusal_of_a_null_names_the_field_and_a_remedy(api):
+    response = await api("POST", CLAIMS, claim_with_null_class())
+    assert response.status == 422
+    assert response.json()["message"] == (
+        "kube32 allows no null in spec.storageClassName (remove the field, or give it a value)"
+    )
+
+
+@without_strict
+async def test_refused_null_gets_a_warning(api):
+    response = await api("POST", CLAIMS, claim_with_null_class())
+    assert response.status == 201
+    assert "no null in spec.storageClassName" in response.header("Warning")
+
+
+def test_handle_refuses_a_null_in_a_creation_but_not_in_an_apply():
+    with Cluster(clock="virtual", firmware="0.2", strict=True) as cluster:
+        with pytest.raises(ApiError, match=r"no null in spec\.storageClassName"):
+            cluster.create(claim_with_null_class())
+        assert cluster.apply(claim_with_null_class())[0]["spec"]["storageClassName"] == "kube32-local"
+
+
+async def test_preview_warns_about_a_null_that_kubectl_apply_would_drop(api):
+    response = await api("POST", PREVIEWS, {"spec": {"objects": [claim_with_null_class()]}})
+    assert response.status == 201
+    assert "would reject this object from Helm 3" in "\n".join(response.json()["status"]["warnings"])
+
+
+@without_strict
+async def test_strict_preview_rejects_on_delete_beside_rolling_update(api):
+    strategy = {"type": "OnDelete", "rollingUpdate": {"maxUnavailable": 1}}
+    template = wasm_pod(labels={"app": "web"})
+    daemon_set = objects.with_kind("DaemonSet", objects.workload("web", template=template, updateStrategy=strategy))
+    response = await api("POST", PREVIEWS, {"spec": {"strict": True, "objects": [daemon_set]}})
+    assert response.status == 422
+    assert "beside the type OnDelete" in response.json()["message"]
+
+
+@without_strict
+async def test_removing_a_finalizer_does_not_count_as_adding_the_next(api):
+    metadata = {"name": "c", "finalizers": ["example.com/a", "orphan"]}
+    config_maps = "/api/v1/namespaces/default/configmaps"
+    assert "metadata.finalizers[orphan]" in (await api("POST", config_maps, {"metadata": metadata})).header("Warning")
+    patched = await api.merge_patch(f"{config_maps}/c", {"metadata": {"finalizers": ["orphan"]}})
+    assert patched.header("Warning") == ""
+
+
+@pytest.mark.parametrize(
+    "spec",
+    [
+        5,
+        {"containers": 5, "volumes": [5, None], "affinity": []},
+        {"containers": [5, {"ports": [5, {"protocol": "", "name": []}], "livenessProbe": {"httpGet": {"port": []}}}]},
+        {"containers": [{"resources": {"requests": {}, "limits": {"esp32.io/gpio": [], "cpu": {}}}}]},
+    ],
+)
+async def test_body_with_wrong_types_gets_a_client_error(api, spec):
+    assert (await api("POST", PODS, {"metadata": {"name": "p"}, "spec": spec})).status in (400, 422)

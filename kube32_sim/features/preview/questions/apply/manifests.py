@@ -234,7 +234,7 @@ class Applier:
         cluster = self._cluster
         verb = "create" if self.find_existing(manifest) is None else "patch"
         served = get_served_api(cluster.state.firmware)
-        if self._has_board_api and (error := served.check_write(verb, resource_type, manifest.obj)):
+        if self._has_board_api and (error := served.check_manifest(verb, resource_type, manifest.obj)):
             raise error
         if deprecation := get_deprecation_warning(resource_type):
             self._received_warnings.append(deprecation)
