@@ -51,7 +51,8 @@ def _find_next_time(fields: Sequence[CronField], zone: tzinfo, after: float) -> 
         elif local.hour not in hours.values:
             at += 3600 - local.minute * 60
         elif local.minute not in minutes.values:
-            at += 60
+            next_minute = min([minute for minute in minutes.values if minute > local.minute], default=60)
+            at += (next_minute - local.minute) * 60
         else:
             return at
     return inf
