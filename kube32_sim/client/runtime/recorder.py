@@ -131,6 +131,7 @@ class EventRecorder:
         self._queue: OrderedDict[_CachedEvent, Emit] = OrderedDict()
         self._signal = clock.new_signal()
         self._deferred: dict[_CachedEvent, Emit | None] = {}  # None until an event has an unwritten count
+        self._write_deadline = inf  # of the deferred counts
         self._cancel_timer: Callback = do_nothing
         self._last_suffix = 0
         self._dropped = 0
@@ -165,7 +166,8 @@ class EventRecorder:
         if entry.stored and self._clock.deferred_writes.is_allowed:
             if not self._deferred:
                 self._clock.deferred_writes.add(self._write_deferred)
-                self._cancel_timer = self._clock.call_for_routine_work(now + TTL / 2, self._write_deferred, self)
+                self._write_deadline = now + TTL / 2
+                self._cancel_timer = self._clock.call_for_routine_work(self._write_deadline, self._write_deferred, self)
             self._deferred[entry] = None
 
     def _write_deferred(self) -> None:
@@ -182,7 +184,8 @@ class EventRecorder:
         return 0.0
 
     def skip_until(self, time: float) -> None:
-        self._write_deferred()
+        if self._write_deadline <= time:
+            self._write_deferred()
 
     def repeat(self, emit: Emit, times: int, last_seen: float) -> None:
         """Count further occurrences of a recorded event, the last of them at the Unix time `last_seen`."""
