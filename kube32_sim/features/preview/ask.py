@@ -20,6 +20,7 @@ from kube32_sim.features.preview.questions.apply.application import ApplyOptions
 from kube32_sim.features.preview.questions.apply.manifests import count_requested_pods
 from kube32_sim.features.preview.questions.apply.placements import report_moved_victims
 from kube32_sim.features.preview.questions.board_overhead import apply_board_rules
+from kube32_sim.features.preview.questions.cron_jobs import CronJobCheck
 from kube32_sim.features.preview.questions.drain import drain_nodes, select_nodes
 from kube32_sim.features.preview.questions.explain.explanation import (
     audit_pending_pod,
@@ -73,7 +74,12 @@ class _Inquiry:
     async def answer(self, topic: Topic) -> Answer:
         match topic:
             case Apply(details, limit):
-                prediction = await self._predict(ApplyOptions(details=details, limit=limit))
+                cron_jobs = CronJobCheck(self._cluster)
+                runs_cron_jobs = self._cluster.traits.has_upstream_workloads
+                options = ApplyOptions(details=details, limit=limit, runs_cron_jobs=runs_cron_jobs)
+                prediction = await self._predict(options)
+                if runs_cron_jobs:
+                    prediction = await cron_jobs.complete(prediction)
                 return Answer(prediction, "yes", prediction.warnings, prediction.list_all_problems())
             case Explain():
                 return await self._explain(topic)

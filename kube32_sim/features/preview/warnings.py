@@ -425,6 +425,9 @@ class Kind(Enum):
         "{objects} exceeds a quota until other pods are gone, so its new pods may stall for many minutes; raise the "
         "quota",
     )
+    RUN_WAITS_FOR_JOBS = Definition(
+        Severity.DELAY, "CronJobs that wait for room", "a run of {objects} would have to wait for other running Jobs"
+    )
     FINISHED_PODS_REMAIN = Definition(
         Severity.DELAY,
         "finished pods that delay a rollout",

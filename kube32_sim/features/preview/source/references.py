@@ -34,6 +34,8 @@ def find_pod_spec(obj: JsonObject) -> JsonObject:
     spec: Any = obj.get("spec")
     if obj["kind"] in WORKLOAD_KINDS:
         spec = get_nested(spec, "template.spec")
+    elif obj["kind"] == "CronJob":
+        spec = get_nested(spec, "jobTemplate.spec.template.spec")
     elif obj["kind"] != "Pod":
         return {}
     return spec if isinstance(spec, dict) else {}

@@ -75,7 +75,7 @@ def test_generated_names_skip_names_in_use(run):
             workload("DaemonSet", pod_spec={"nodeSelector": {"a": "b"}}),
             "creates no pods: no node matches its nodeSelector",
         ),
-        (named("batch/v1", "CronJob", "web", spec=EVERY_MINUTE), "CronJobs are skipped"),
+        (named("batch/v1", "CronJob", "web", spec=EVERY_MINUTE), ""),
         (named("v1", "ConfigMap", "web"), ""),
     ],
 )

@@ -40,6 +40,7 @@ from kube32_sim.features.preview.questions.apply.warnings import (
     check_unready_pods,
     find_rollout_hold,
     lacks_controller,
+    report_skipped_cron_jobs,
 )
 from kube32_sim.features.preview.results import Placement, Prediction, Workload, WorkloadOutcome
 from kube32_sim.features.preview.source.decoding import RESOURCE_TYPES
@@ -71,12 +72,14 @@ class ApplyOptions(NamedTuple):
     Attributes:
         details: Each placement has the results of all nodes, or of the best `limit` nodes if that is not 0.
         expects_room, is_partial: See `Audit`.
+        runs_cron_jobs: The caller tries the CronJobs afterwards, so no warning says that they are skipped.
     """
 
     details: bool = False
     limit: int = 0
     expects_room: bool = False
     is_partial: bool = False
+    runs_cron_jobs: bool = False
 
 
 DEFAULT_OPTIONS = ApplyOptions()
@@ -142,6 +145,8 @@ class Application:
         if cluster.profile.scheduler == KestrelAlgorithm.name:
             await check_kestrel(cluster, placements)
         check_applied_objects(cluster, applier.applied, placements, [item.manifest for item in updated])
+        if not self._options.runs_cron_jobs:
+            report_skipped_cron_jobs(cluster, applier.applied)
         check_placements(cluster, placements)
         check_unready_pods(cluster, outcomes)
         failures = list(self._hook_failures)

@@ -68,15 +68,9 @@ def check_applied_objects(
     pod_counts = Counter(placement.pod.source for placement in placements)
     for manifest, obj in applied:
         name = f"{manifest.kind}/{manifest.name}"
-        if manifest.kind == "CronJob":
-            cluster.warnings.add(
-                Kind.NOT_CHECKED,
-                name,
-                reason="CronJobs are skipped; to preview one, create a Job manifest from its spec.jobTemplate",
-            )
-        elif lacks_controller(manifest.kind, cluster.traits):
+        if lacks_controller(manifest.kind, cluster.traits):
             continue  # The server has warned that kube32 lacks this kind.
-        elif is_workload(manifest) and not pod_counts[manifest.display_name] and manifest not in updated:
+        if is_workload(manifest) and not pod_counts[manifest.display_name] and manifest not in updated:
             cluster.warnings.add(Kind.NO_PODS, name, reason=_explain_no_pods(obj))
         elif (
             manifest in updated and cluster.traits.has_upstream_workloads and (reason := find_rollout_hold(obj["spec"]))
@@ -86,6 +80,16 @@ def check_applied_objects(
         if manifest in updated and manifest.kind != "Pod" and (owner := get_controller_of(obj)):
             cluster.warnings.add(
                 Kind.OPERATOR_NOT_RUN, name, caveat=f"{owner.get('kind')}/{owner.get('name')} may undo the change"
+            )
+
+
+def report_skipped_cron_jobs(cluster: ClusterCopy, applied: Iterable[tuple[Manifest, JsonObject]]) -> None:
+    for manifest, _ in applied:
+        if manifest.kind == "CronJob":
+            cluster.warnings.add(
+                Kind.NOT_CHECKED,
+                f"CronJob/{manifest.name}",
+                reason="CronJobs are skipped; to preview one, create a Job manifest from its spec.jobTemplate",
             )
 
 
