@@ -35,7 +35,6 @@ from kube32_sim.cluster.simulation import SimulationParts
 from kube32_sim.features.boards.external_faults import wrap_with_node_faults
 from kube32_sim.features.boards.kubelet_requests import (
     wrap_with_annotation_reads,
-    wrap_with_log_checks,
     wrap_with_minimal_responses,
 )
 from kube32_sim.features.boards.lease_warning import wrap_with_second_kubelet_warning
@@ -52,6 +51,7 @@ from kube32_sim.features.strict.misread_requests import (
     wrap_with_put_warning,
     wrap_with_stream_warning,
 )
+from kube32_sim.features.strict.pod_logs import wrap_with_log_checks
 from kube32_sim.features.strict.served import get_served_api
 from kube32_sim.features.strict.warnings import wrap_with_lock_warning, wrap_with_read_warning, wrap_with_warnings
 from kube32_sim.features.why.status_reports import StatusReports

@@ -15,9 +15,9 @@ from kube32_sim.apimachinery.group_resources import (
     SERVICES,
     STATEFUL_SETS,
 )
+from kube32_sim.apimachinery.meta import omit_fields
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apiserver.registry.write import KindHook, Write
-from kube32_sim.features.strict.surface import is_from_controller
 
 _FIRST_ZEROS: Mapping[GroupResource, JsonObject] = {
     DEPLOYMENTS: dict.fromkeys(("replicas", "updatedReplicas", "readyReplicas", "availableReplicas"), 0),
@@ -64,7 +64,9 @@ class GenerationHook(KindHook):
     resources = (AUTOSCALERS, CLAIMS, LIMIT_RANGES, QUOTAS, SERVICES)
 
     async def commit(self, write: Write) -> None:
-        old = write.old or write.obj
-        is_changed = write.obj.get("spec") != old.get("spec") and not is_from_controller(write.request)
-        generation = 1 if write.old is None else old["metadata"].get("generation", 1) + is_changed
+        generation = 1
+        if (old := write.old) is not None:
+            # The scheduler's binding of a claim is no new generation.
+            before, after = (omit_fields(each.get("spec") or {}, ("volumeName",)) for each in (old, write.obj))
+            generation = old["metadata"].get("generation", 1) + (after != before)
         write.obj["metadata"]["generation"] = generation
