@@ -21,6 +21,7 @@ from tests.conformance.kube32.recordings import load_recording, save_recording
 from tests.conformance.kube32.scenario import MODES, Play, Scenario, list_scenarios
 from tests.conformance.kube32.scenarios.random_constraints import play_random_constraints
 from tests.conformance.kube32.scenarios.random_decisions import DECISIONS_PER_CLUSTER, play_random_clusters
+from tests.conformance.kube32.scenarios.random_hardware import FREQUENT_RETRIES, play_random_hardware
 from tests.conformance.kube32.server import WITHOUT_RETRIES, Facts, Server, Setup
 from tests.conformance.kube32.simulator import Simulator
 from tests.support.programs import DEFAULT_KUBECTL, HELM
@@ -80,20 +81,24 @@ def update_recording(build_server: BuildServer, firmware: str, names: list[str])
 
 
 def compare_random_decisions(build_server: BuildServer, firmware: str, count: int) -> None:
-    """Compare at least `count` scheduling decisions in clusters that no recording has."""
+    """Compare at least `count` scheduling decisions in each kind of random cluster, from seeds no recording has."""
     logging.getLogger("kube32_sim.warnings").disabled = True  # Many random pods fit no board, and get a warning.
     first_seed = secrets.randbelow(10**9)
     seeds = range(first_seed, first_seed + -(-count // DECISIONS_PER_CLUSTER))
-    has_constraints = get_firmware(firmware).scheduling.honors_constraints
-    play = partial(play_random_constraints if has_constraints else play_random_clusters, seeds=seeds)
-    real = play_on_new_server(build_server, WITHOUT_RETRIES, play)
+    kinds = [(play_random_clusters, WITHOUT_RETRIES)]
+    if get_firmware(firmware).scheduling.honors_constraints:
+        kinds = [(play_random_constraints, WITHOUT_RETRIES), (play_random_hardware, FREQUENT_RETRIES)]
     has_mismatches = False
-    for mode in MODES:
-        ours = play_on_new_server(partial(Simulator, firmware=firmware, mode=mode), WITHOUT_RETRIES, play)
-        mismatches = list(find_mismatches(real, ours, kept={}))
-        summary = f"firmware {firmware}, {mode} mode: {len(real) - len(mismatches)} of {len(real)} decisions match"
-        print(*mismatches, f"{summary} (seeds {seeds[0]} to {seeds[-1]})", sep="\n")
-        has_mismatches |= bool(mismatches)
+    for play_seeds, setup in kinds:
+        play = partial(play_seeds, seeds=seeds)
+        real = play_on_new_server(build_server, setup, play)
+        for mode in MODES:
+            ours = play_on_new_server(partial(Simulator, firmware=firmware, mode=mode), setup, play)
+            mismatches = list(find_mismatches(real, ours, kept={}))
+            subject = f"firmware {firmware}, {play_seeds.__name__}, {mode} mode"
+            summary = f"{subject}: {len(real) - len(mismatches)} of {len(real)} decisions match"
+            print(*mismatches, f"{summary} (seeds {seeds[0]} to {seeds[-1]})", sep="\n", flush=True)
+            has_mismatches |= bool(mismatches)
     if has_mismatches:
         sys.exit(1)
 

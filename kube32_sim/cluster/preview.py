@@ -15,6 +15,7 @@ from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE
 from kube32_sim.apis.core.service_account_tokens import SigningKey
+from kube32_sim.apis.kube32.inventory import FREE_PERIPHERALS, format_inventory
 from kube32_sim.apiserver.authentication.credentials import Credentials
 from kube32_sim.apiserver.bootstrap import bootstrap
 from kube32_sim.apiserver.registry.custom_types import CRDController
@@ -37,6 +38,7 @@ from kube32_sim.kubelet.process import PROGRAM as KUBELET
 from kube32_sim.kubelet.process import KubeletGroup
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.kubelet.runtime.usage import create_usage_reader
+from kube32_sim.kubelet.state.grant import FreeResources
 from kube32_sim.kubelet.takeover.nodes import resolve_node_type
 from kube32_sim.options import ServeOptions
 from kube32_sim.storage.logs import LogStore
@@ -167,7 +169,7 @@ class PreviewControlPlane:
         if node_type.reports_free_resources:
             current = stored.copy()
             builder = select_platform(node_type, self._kubelet_rules).node_builder
-            heartbeat = builder.build_heartbeat_patch({}, current, self.registry.clock.now())
+            heartbeat = builder.build_heartbeat_patch(FreeResources({}), current, self.registry.clock.now())
             current["status"]["conditions"] = [
                 {name: value for name, value in each.items() if value is not None} for each in heartbeat["conditions"]
             ]
@@ -198,8 +200,10 @@ class PreviewControlPlane:
         platform = select_platform(node_type, self._kubelet_rules)
         ledger = platform.create_ledger()
         pods = (pod.get_object() for pod in self.store.list_by_field(PODS, "spec.nodeName", board))
-        free = ledger.compute_allocatable(map(ledger.restore, filter(is_running, pods)))
         node = stored.copy()
+        free = ledger.compute_free(ledger.restore_all(filter(is_running, pods), node))
+        if free.peripherals is not None:
+            node["metadata"].setdefault("annotations", {})[FREE_PERIPHERALS] = format_inventory(free.peripherals)
         heartbeat = platform.node_builder.build_heartbeat_patch(free, node, self.registry.clock.now())
         node["status"]["allocatable"] = {**node["status"].get("allocatable", {}), **heartbeat["allocatable"]}
         await self.store.update(stored.group_resource, board, lambda old: node, force=True)

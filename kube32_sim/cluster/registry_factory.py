@@ -33,6 +33,7 @@ from kube32_sim.apiserver.registry.write import KindHook
 from kube32_sim.cluster.initial_state import InitialState
 from kube32_sim.cluster.profile import KUBE32, KUBERNETES, Profile, resolve_profile
 from kube32_sim.features.boards.external_faults import NodeFaultHook
+from kube32_sim.features.boards.hardware_reports import HardwareReportHook
 from kube32_sim.features.boards.kubelet_requests import KubeletGuardHook
 from kube32_sim.features.boards.lease_warning import LeaseWarningHook
 from kube32_sim.features.boards.load_balancer_warning import LoadBalancerWarningHook
@@ -251,6 +252,8 @@ def _build_firmware_hooks(profile: Profile, store: Store) -> list[KindHook]:
     hooks: list[KindHook] = []
     if board_api.refuses_unsupported_fields:
         hooks += (OwnedReplicaSetHook(), RefusedFieldHook(profile.firmware))
+    if profile.firmware.scheduling.binds_local_claims:
+        hooks.append(HardwareReportHook())
     if board_api.refuses_second_rollout:
         hooks.append(SecondRolloutHook(store))
     elif not profile.api.strict:

@@ -107,7 +107,10 @@ class Node:
 
 @dataclass(frozen=True, slots=True)
 class PodSpec:
-    """A pod's scheduling constraints. `preempts` allows it to evict pods of lower priority."""
+    """A pod's scheduling constraints. `preempts` allows it to evict pods of lower priority.
+
+    Kestrel ignores `peripherals`, which a caller's own filters can read from the pods of a node.
+    """
 
     request: Request
     priority: int = 0
@@ -115,6 +118,7 @@ class PodSpec:
     affinity_terms: tuple[Term, ...] = ()
     anti_terms: tuple[Term, ...] = ()
     preempts: bool = True
+    peripherals: Hashable = None
 
 
 class PreemptionCost(NamedTuple):

@@ -190,5 +190,7 @@ class Platform(ABC):
         """Rebuild a pod's state from its status, or return None if no kubelet has reported on the pod."""
 
     @abstractmethod
-    def restore_allocations(self, worker: PodWorker, state: PodState, context: NodeContext) -> None:
+    def restore_allocations(
+        self, worker: PodWorker, state: PodState, context: NodeContext, node: JsonObject | None
+    ) -> None:
         """Give an unfinished pod whose state was restored the address and the resources that it had."""

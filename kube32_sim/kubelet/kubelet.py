@@ -17,9 +17,8 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apimachinery.util.tasks import cancel_and_wait, yield_to_loop
 from kube32_sim.apimachinery.util.throttle import WriteThrottle
-from kube32_sim.apis.core.pod.requests import Amounts
 from kube32_sim.apis.sim.annotations import NodeFault
-from kube32_sim.client import PODS, Client, UnreachableError, WatchEvent
+from kube32_sim.client import NODES, PODS, Client, UnreachableError, WatchEvent, find_object
 from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.fault_kinds import LINUX_FAULT_KINDS
 from kube32_sim.kubelet.interface import NodeContext
@@ -35,6 +34,7 @@ from kube32_sim.kubelet.publish import PodPublisher
 from kube32_sim.kubelet.retry import INITIAL_RETRY_DELAY, MAX_RETRY_DELAY, list_and_watch, try_call
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.kubelet.runtime.timers import call_after_scripts
+from kube32_sim.kubelet.state.grant import FreeResources
 from kube32_sim.kubelet.state.kubelet import KubeletState, PodKey
 from kube32_sim.kubelet.state.node import Reset
 from kube32_sim.kubelet.sync import PodSyncer
@@ -202,18 +202,19 @@ class Kubelet:
         free = await self._restore_pods()
         if mode == "boot":
             self._manager.power_on(self._clock.now())
-            free = self._pods.compute_allocatable()
+            free = self._pods.compute_free()
         await self._node.register(free, may_create=mode in ("register", "resume"))
 
     async def _resume(self) -> LastHeartbeats | None:
         return await self._node.resume(await self._restore_pods())
 
-    async def _restore_pods(self) -> Amounts:
+    async def _restore_pods(self) -> FreeResources:
         """Take over the pods that are already running on the node, and return the resources that they leave free."""
         pods = await self._client.list(PODS, field_selector=self._pod_selector)
         self._manager.replace_all(pods.items)
-        self._manager.restore_all()
-        return self._pods.compute_allocatable()
+        needs_report = bool(pods.items) and self._platform.node_builder.node_type.reports_peripherals
+        self._manager.restore_all(await find_object(self._client, NODES, "", self.name) if needs_report else None)
+        return self._pods.compute_free()
 
     def _schedule_heartbeats(self, last: LastHeartbeats | None) -> None:
         """Continue the heartbeats of a node that was taken over on their previous schedule, or start new ones."""
@@ -272,10 +273,10 @@ class Kubelet:
             await self._sync_due_pods()
         if self.state.fault.kind in LINUX_FAULT_KINDS:
             # Report the fault's condition before any pod is ended, so that the replacements go to other nodes.
-            await self._status.report_if_due(self._pods.compute_allocatable())
+            await self._status.report_if_due(self._pods.compute_free())
         await self._platform.after_pods(self._context)
         # The node's status comes last, so that it only counts pods whose own statuses are already stored.
-        await self._status.report_if_due(self._pods.compute_allocatable())
+        await self._status.report_if_due(self._pods.compute_free())
 
     async def _wait_for_work(self) -> None:
         deadline = self.state.get_next_deadline()

@@ -6,7 +6,7 @@ memory and PSRAM are in bytes and always a multiple of 1 KiB.
 
 import re
 import tomllib
-from collections.abc import Collection, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from pathlib import Path
@@ -19,9 +19,17 @@ from kube32_sim.apimachinery.mock_defenses.unmocked import read_real_file
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.names import validate_label_value, validate_qualified_name
 from kube32_sim.apis.core.node_state import BOARD_LABEL, CONTROL_PLANE_LABEL, WORKER_LABEL, get_node_type_name
-from kube32_sim.apis.kube32.node_files import CARD_RESOURCE
-from kube32_sim.apis.kube32.peripherals import ADC, GPIO, PERIPHERALS, PSRAM, ROUTED_PERIPHERALS, Peripheral
+from kube32_sim.apis.kube32.inventory import Inventory
+from kube32_sim.apis.kube32.peripherals import (
+    DEVICE_DOMAIN,
+    ONBOARD_DEVICES,
+    PERIPHERALS,
+    PSRAM,
+    ROUTED_PERIPHERALS,
+    Peripheral,
+)
 from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
+from kube32_sim.kubelet.chip import Chip
 from kube32_sim.options import BASELINE, LINUX, Firmware, OptionError, format_choices, read_board_file
 
 KIB = 1024
@@ -29,43 +37,6 @@ DEFAULT_FLASH = 384 * KIB  # the `storage` partition of a board with 8 MB of fla
 MAX_PIN = 63  # kube32 tracks pins in a 64-bit mask
 BOARD_OS = "freertos"
 MAX_PODS = 110  # the kubelet's default
-
-
-@dataclass(frozen=True, slots=True)
-class Chip:
-    """The peripherals that a board offers to pods.
-
-    Attributes:
-        psram: PSRAM in bytes.
-        shared_pool: Whether memory and PSRAM are the same pool.
-        sd: Size of the mounted card in bytes, or 0.
-        flash: Size of the flash partition that holds volumes if there is no card.
-        pins: GPIOs that pods can claim.
-        input_pins: Reserved GPIOs that pods can claim as inputs, such as the boot button.
-        adc: The pin of each ADC1 channel that pods can claim.
-        default_pins: The pins of each bus and channel, by resource name and number, or () if it has no default.
-            These need not be in `pins`.
-    """
-
-    psram: int
-    shared_pool: bool
-    sd: int
-    flash: int
-    pins: frozenset[int]
-    input_pins: tuple[int, ...]
-    adc: Mapping[int, int]
-    default_pins: Mapping[str, Mapping[int, tuple[int, ...]]]
-
-    @property
-    def units(self) -> Mapping[str, Collection[int]]:
-        """The numbers of the pins, channels and buses that pods can claim, by resource name."""
-        return {GPIO: self.pins, ADC: self.adc, **self.default_pins}
-
-    def get_extended_resources(self) -> dict[str, int]:
-        """Return the amounts of the extended resources that the board has."""
-        units = self.units
-        amounts = {name: len(units[name]) for name in PERIPHERALS} | {PSRAM: self.psram, CARD_RESOURCE: self.sd}
-        return {name: amount for name, amount in amounts.items() if amount}
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,6 +49,7 @@ class NodeType:
         labels: Labels in addition to the well-known ones.
         definition: The fields of a user-defined board as JSON. They are stored in the Node.
         host_ip: The node's IP address. If empty, the address is derived from the node name.
+        imported_inventory: The peripherals of a board that was imported with a list of them, when it has no pods.
         firmware: What a board runs. A kubelet applies it with `with_firmware`, so other code need not.
     """
 
@@ -93,6 +65,7 @@ class NodeType:
     definition: str = ""
     control_plane: bool = False
     host_ip: str = ""
+    imported_inventory: Inventory | None = None
     firmware: Firmware = BASELINE
 
     @property
@@ -104,6 +77,19 @@ class NodeType:
     def reports_free_resources(self) -> bool:
         """Whether `status.allocatable` excludes the resources of running pods. This is true only for kube32 boards."""
         return False
+
+    @property
+    def reports_peripherals(self) -> bool:
+        """Whether the Node lists its free pins and its wiring. An imported board does so only if its export did."""
+        is_simulated_board = self.chip is not None and self.is_fully_specified
+        return self.imported_inventory is not None or (is_simulated_board and self.firmware.board.reports_peripherals)
+
+    @property
+    def inventory(self) -> Inventory | None:
+        """The pins, channels and buses of a board without pods, or None if they are unknown."""
+        if self.imported_inventory is not None or self.chip is None:
+            return self.imported_inventory
+        return self.chip.reported_inventory if self.reports_peripherals else self.chip.inventory
 
     def compute_capacity(self) -> dict[str, int]:
         """Return the node's `status.capacity`, without the `esp.io/` aliases."""
@@ -149,7 +135,14 @@ class BoardType(NodeType):
 
     def compute_capacity(self) -> dict[str, int]:
         limit = {"pods": self.firmware.max_pods} if self.firmware.max_pods else {}
-        return {"cpu": self.cores, "memory": self.memory, **limit, **self.chip.get_extended_resources()}
+        capacity = {"cpu": self.cores, "memory": self.memory, **limit, **self.chip.get_extended_resources()}
+        if self.firmware.board.reports_peripherals:
+            listed = self.chip.reported_inventory.count_units()
+            capacity |= {resource: count for resource, count in listed.items() if resource in capacity}
+            # Any number of pods can share a device, so its amount is the number of pods.
+            devices = ("ipc", "chip-temp", *self.chip.devices, *(["sd"] if self.chip.sd else []))
+            capacity |= {DEVICE_DOMAIN + name: limit["pods"] for name in devices}
+        return capacity
 
     def compute_allocatable(self) -> dict[str, int]:
         amounts = super().compute_allocatable()
@@ -232,7 +225,7 @@ class _BoardParser:
 
     _FIELDS = (
         *("arch", "cores", "memory", "reserved", "control-plane-reserved", "psram", "sd", "flash", "labels"),
-        *("pins", "input-pins", "adc"),
+        *("pins", "input-pins", "adc", "devices"),
         *(peripheral.name for peripheral in ROUTED_PERIPHERALS.values()),
         *(f"{peripheral.name}-pin" for peripheral in PERIPHERALS.values() if peripheral.layout == "channel"),
     )
@@ -280,7 +273,17 @@ class _BoardParser:
             input_pins=self._parse_pins("input-pins", self._table.get("input-pins", [0])),
             adc={channel: pin for channel, pin in enumerate(adc_pins) if pin in pins},
             default_pins={name: self._parse_default_pins(item, pins) for name, item in ROUTED_PERIPHERALS.items()},
+            devices=self._parse_devices(),
         )
+
+    def _parse_devices(self) -> tuple[str, ...]:
+        names = self._table.get("devices", [])
+        if not isinstance(names, list):
+            self._fail("devices", 'must be a list such as ["keyboard", "led"]')
+        for index, name in enumerate(names):
+            if name not in ONBOARD_DEVICES:
+                self._fail(f"devices[{index}]", f"unknown device {name!r}; {format_choices(ONBOARD_DEVICES)}")
+        return tuple(names)
 
     def _fail(self, key: str, reason: str) -> NoReturn:
         raise ValueError(f"{self._name}.{key}: {reason}")

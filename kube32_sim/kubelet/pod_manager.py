@@ -149,14 +149,17 @@ class PodManager:
 
     # Restoring pods that an earlier kubelet has started.
 
-    def restore_all(self) -> None:
-        """Restore every pod that has no state, so that the running pods hold their resources before any is admitted."""
+    def restore_all(self, node: JsonObject | None) -> None:
+        """Restore every pod that has no state, so that the running pods hold their resources before any is admitted.
+
+        `node` is the Node as the previous kubelet left it, if its report shows which pins the pods have.
+        """
         get_sort_key = self._pods.ledger.get_restore_sort_key
         for worker in sorted(self._pods, key=lambda worker: get_sort_key(worker.pod)):
             if worker.entry.state is None:
-                self.restore(worker, self._platform.get_effective_pod(worker.pod))
+                self.restore(worker, self._platform.get_effective_pod(worker.pod), node)
 
-    def restore(self, worker: PodWorker, pod: JsonObject) -> None:
+    def restore(self, worker: PodWorker, pod: JsonObject, node: JsonObject | None = None) -> None:
         """Restore a pod's state, address and resources from the status in `pod`, if a kubelet has reported one."""
         state = self._platform.restore_state(pod, self._clock.now())
         if state is None:
@@ -168,7 +171,7 @@ class PodManager:
         entry.outbox.warnings = validate_sim_annotations("Pod", pod["metadata"])
         if not state.is_terminal:
             entry.needs_resume = True
-            self._platform.restore_allocations(worker, state, self._context)
+            self._platform.restore_allocations(worker, state, self._context, node or self._context.status.node)
 
     def resume(self, worker: PodWorker) -> None:
         """Give the containers of a restored pod to the runtime. Call this only while the node has power."""

@@ -17,6 +17,8 @@ class BoardRules:
         reports_termination: A deleted pod that a finalizer holds becomes Failed, with the reason Terminated.
         reports_system: A Node names its operating system, its architecture and its release.
         reports_storage: A Node's annotations describe the card or flash partition that holds its volumes.
+        reports_peripherals: A Node lists its free pins, its wiring and its built-in devices. Such a board also gives an
+            ADC channel and its pin to the same pod, and ignores a request for 0 of a pin.
         lists_modules: A Node's `status.images` has the size and the digest of each embedded module.
         type_changes: The fields of `boards.toml` that have other values, by board type.
     """
@@ -28,8 +30,9 @@ class BoardRules:
     reports_termination: bool = False
     reports_system: bool = False
     reports_storage: bool = False
+    reports_peripherals: bool = False
     lists_modules: bool = False
-    type_changes: Mapping[str, Mapping[str, str | int]] = field(default_factory=dict)
+    type_changes: Mapping[str, Mapping[str, object]] = field(default_factory=dict)
 
 
 BASELINE_BOARDS = BoardRules()
@@ -41,7 +44,8 @@ BOARDS_0_1 = BoardRules(type_changes={"cardputer": {"reserved": "51Ki"}, "atoms3
 # and the stacks of the two threads that run pods take 136Ki.
 _LARGE_PSRAM = {"reserved": "1992Ki", "control-plane-reserved": "1Mi"}
 
-# The sizes are from the "Memory budget" in kube32's `docs/hardware-spec.md`.
+# The sizes are from the "Memory budget" in kube32's `docs/hardware-spec.md` and from its partition tables. The pins are
+# from its `src/hal/` and `include/hal/chip_caps.hpp`, which keeps the boot button and the USB pins of every ESP32-S3.
 BOARDS_0_2 = BoardRules(
     runs_probes=True,
     manages_cpu=True,
@@ -50,18 +54,19 @@ BOARDS_0_2 = BoardRules(
     reports_termination=True,
     reports_system=True,
     reports_storage=True,
+    reports_peripherals=True,
     lists_modules=True,
     type_changes={
         "cardputer": {"reserved": "51Ki"},
-        "atoms3-lite": {"reserved": "51Ki", "rmt-tx": 3},  # Its LED takes a channel.
+        "atoms3-lite": {"reserved": "51Ki", "rmt-tx": 3, "input-pins": []},  # Its LED takes a channel.
         "esp32": {"reserved": "216Ki"},
-        "esp32-s3": {"reserved": "304Ki"},
-        "esp32-c3": {"reserved": "264Ki"},  # This chip's pool has only 56Ki.
+        "esp32-s3": {"reserved": "304Ki", "pins": ["1-18", 21, "35-42", "45-48"]},
+        "esp32-c3": {"reserved": "264Ki", "flash": "64Ki"},  # This chip's pool has only 56Ki.
         "esp32-c6": {"reserved": "376Ki"},
         "generic": {"reserved": "136Ki"},  # for the stacks
         "s31-coreboard": _LARGE_PSRAM,
-        "esp-mosaico": _LARGE_PSRAM,
-        "atoms3r-cam": _LARGE_PSRAM,
-        "esp32-s3-psram8": {"memory": "8Mi", "psram": "shared", **_LARGE_PSRAM},
+        "esp-mosaico": {"input-pins": [7], **_LARGE_PSRAM},
+        "atoms3r-cam": {"input-pins": [], **_LARGE_PSRAM},
+        "esp32-s3-psram8": {"memory": "8Mi", "psram": "shared", "pins": ["1-18", 21, "38-42", "45-48"], **_LARGE_PSRAM},
     },
 )

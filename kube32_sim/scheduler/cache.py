@@ -6,16 +6,17 @@ counting them twice. A nominated pod counts as assigned to its node.
 """
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import count
-from typing import Any, Protocol
+from typing import Any, NamedTuple, Protocol
 
 from kube32_sim.apimachinery.group_resources import NODES, PODS
 from kube32_sim.apimachinery.meta import find_condition, get_controller_of, get_namespaced_name, get_nested
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
+from kube32_sim.apimachinery.util.caches import BoundedDict
 from kube32_sim.apis.core.node_state import has_simulated_kubelet, list_constant_resources, reports_free_resources
 from kube32_sim.apis.core.pod.state import (
     SCHEDULER_NAMES,
@@ -24,6 +25,7 @@ from kube32_sim.apis.core.pod.state import (
     is_terminating,
     list_container_statuses,
 )
+from kube32_sim.apis.kube32.inventory import Inventory
 from kube32_sim.apis.kube32.local_claims import find_mounted_claim
 from kube32_sim.apis.sim.annotations import Preemption, get_preemption
 from kube32_sim.kestrel.bindings import Bindings, Pod
@@ -35,6 +37,7 @@ from kube32_sim.storage.objects import Event, StoredObject
 UNCOUNTABLE_REASON = "node(s) had a pod whose requests Kestrel cannot count ({})"
 HOSTNAME_LABEL = "kubernetes.io/hostname"
 ZONE_LABEL = "topology.kubernetes.io/zone"
+MAX_CACHED_CHECKS = 128
 
 
 class UnsupportedTerm(Protocol):
@@ -124,6 +127,21 @@ class PodInfo:
         return self.is_requeued and not self.message
 
 
+class BoardHardware(NamedTuple):
+    """What the annotations of a Node say about its peripherals and its storage. Sizes are in bytes.
+
+    Attributes:
+        inventory: Its free peripherals and its wiring, or None if its report of them is malformed.
+        medium: The kind of storage on which it keeps claims, or None if it reports none, as before 0.2.0.
+        free_storage: What no file takes. A claim that is still empty does not lower it.
+    """
+
+    inventory: Inventory | None
+    medium: str | None
+    storage: int
+    free_storage: int
+
+
 @dataclass(slots=True)
 class NodeInfo:
     """A node as its kubelet last reported it, before the scheduler subtracts the requests of any pod.
@@ -132,6 +150,7 @@ class NodeInfo:
         constant_indexes: The positions in `Amounts` of the resources from which even a board subtracts no pods.
         changed_pods: The reported usage of the pods that have changed or left since the report included them, by key.
         is_simulated: The simulator runs its kubelet.
+        hardware: Its peripherals and storage, if the model reads them.
     """
 
     node: Node
@@ -140,6 +159,7 @@ class NodeInfo:
     constant_indexes: tuple[int, ...] = ()
     changed_pods: dict[str, Amounts] = field(default_factory=dict)
     is_simulated: bool = False
+    hardware: BoardHardware | None = None
 
     def accounts_for(self, pod: PodInfo) -> bool:
         """Return whether the pod's usage is already subtracted from the allocatable amounts that the node reported."""
@@ -173,6 +193,8 @@ class ResourceModel:
         requeues_victims: A preempted pod without a controller is placed again.
         counts_charges: Decisions depend on which pods hold memory on a board, and which wait for it.
         binds_local_claims: A claim belongs to the node of its first pod. `related_kinds` must then include claims.
+        read_hardware: Returns a Node's peripherals and storage, if decisions depend on them.
+        read_reserved_storage: Returns the node on which a related object reserves storage and the size, or None.
         load_order: Sort key that recovers the binding order of stored pods, if the order matters.
         related_kinds: The kinds besides Node and Pod that the algorithm reads.
         constant_resources: The resources from which no node is taken to subtract its pods. A node's annotations
@@ -190,6 +212,8 @@ class ResourceModel:
     requeues_victims: bool = False
     counts_charges: bool = False
     binds_local_claims: bool = False
+    read_hardware: Callable[[JsonObject], BoardHardware] | None = None
+    read_reserved_storage: Callable[[JsonObject], tuple[str, int] | None] | None = None
     load_order: Callable[[JsonObject], tuple[str, int, str]] | None = None
     related_kinds: Mapping[GroupResource, str] = field(default_factory=dict)
     constant_resources: tuple[str, ...] = ()
@@ -254,6 +278,8 @@ class SchedulerCache:
         self._outdated: set[str] = set()  # Boards whose next report will include more pods.
         self._domains: dict[str, dict[str | None, list[str]]] = {}
         self._objects: dict[tuple[str, str], dict[str, JsonObject]] = {}
+        self._claims: dict[str, dict[str, int]] = {}  # the size of each claim by node and key
+        self._checks: dict[Hashable, tuple[dict[str, Any], int]] = BoundedDict(MAX_CACHED_CHECKS)  # with their position
         self._sequence = count(1)
         self._incoming: PodInfo | None = None
         self._last_deleted: PodInfo | None = None
@@ -379,13 +405,58 @@ class SchedulerCache:
 
     def _set_object(self, kind: str, namespace: str, name: str, obj: JsonObject | None) -> None:
         objects = self._objects.setdefault((kind, namespace), {})
-        self.on_rollback(self._set_object, kind, namespace, name, objects.pop(name, None))
+        old = objects.pop(name, None)
+        self.on_rollback(self._set_object, kind, namespace, name, old)
+        if read := self.model.read_reserved_storage:
+            self._move_claim(f"{namespace}/{name}", read(old) if old else None, read(obj) if obj else None)
         if obj is not None:
             objects[name] = obj
         elif not objects:
             del self._objects[kind, namespace]
         self.object_versions[kind] += 1
         self.position += 1
+
+    def _move_claim(self, key: str, old: tuple[str, int] | None, new: tuple[str, int] | None) -> None:
+        """Update the storage that a claim reserves, given its old and its new node and size."""
+        if old == new:
+            return
+        if old is not None:
+            node, _ = old
+            del self._claims[node][key]
+            if not self._claims[node]:
+                del self._claims[node]
+            self._mark_if_present(node)
+        if new is not None:
+            node, size = new
+            self._claims.setdefault(node, {})[key] = size
+            self._mark_if_present(node)
+
+    def _mark_if_present(self, node: str) -> None:
+        """Invalidate the results about a node, after a change that its entry in `table` does not show."""
+        if node in self._nodes:
+            self.table.mark_changed(node)
+            self.position += 1
+
+    def check_nodes[T](self, check: Callable[..., T], *args: Hashable) -> Mapping[str, T]:
+        """Return `check(cache, node, *args)` by the name of each node. It is repeated only for nodes that change."""
+        table = self.table
+        results, position = self._checks.pop((check, args), ({}, -1))
+        changed = table.list_changed_since(position)
+        for name in {*results, *table.nodes} if changed is None else changed:
+            if name in table.nodes:
+                results[name] = check(self, name, *args)
+            else:
+                results.pop(name, None)
+        self._checks[check, args] = results, table.position
+        return results
+
+    def get_claims_on_node(self, node: str) -> Mapping[str, int]:
+        """Return the size of each claim that is bound to a node, by its key."""
+        return self._claims.get(node, {})
+
+    def get_assigned_pods(self, node: str) -> Mapping[str, PodInfo]:
+        """Return the stored pods that are bound or nominated to a node, including those passed to `forget`."""
+        return self._assigned.get(node, {})
 
     def put_node(self, obj: JsonObject, revision: int) -> None:
         constant = (*self.model.constant_resources, *list_constant_resources(obj))
@@ -396,6 +467,7 @@ class SchedulerCache:
             reports_free_resources(obj),
             indexes,
             is_simulated=has_simulated_kubelet(obj),
+            hardware=self.model.read_hardware(obj) if self.model.read_hardware else None,
         )
         old = self._nodes.get(info.node.name)
         if self.model.remembers_reported_pods and old is not None and info.is_edit_of(old):
@@ -414,6 +486,8 @@ class SchedulerCache:
         if old is None or old.reports_free_resources or info.reports_free_resources or old.node != info.node:
             self._rebuild_node_entry(info)
         if old is not None:
+            if old.hardware != info.hardware:
+                self._mark_if_present(name)
             self.on_rollback(self.set_node, old)
             return
         self.on_rollback(self.drop_node, name)
@@ -458,8 +532,11 @@ class SchedulerCache:
         before = self.table.position
         credits = list(info.changed_pods.values())
         uncountable = []
+        was_outdated = node.name in self._outdated
         self._outdated.discard(node.name)
         for pod in self._assigned.get(node.name, {}).values():
+            if was_outdated and pod.requirements.spec.peripherals:
+                self.table.mark_changed(node.name)  # The report may now include the pod, even if no amount shows it.
             if info.accounts_for(pod):
                 credits.append(info.get_reported_usage(pod))
             elif info.reports_free_resources and not pod.unsettled:

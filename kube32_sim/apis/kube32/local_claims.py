@@ -6,6 +6,8 @@ Follows `src/models/volume.cpp` of kube32 0.2.0. A pod has at most one such volu
 from kube32_sim.apimachinery.types import JsonObject
 
 STORAGE_MEDIUM = "kube32.io/storage-medium"  # on a Node: `FLASH` or `CARD`
+STORAGE_CAPACITY = "kube32.io/storage-capacity"  # on a Node: the size of that storage
+STORAGE_FREE = "kube32.io/storage-free"  # on a Node: what no file takes. An empty claim takes nothing.
 FLASH = "flash"
 CARD = "sd"
 DEFAULT_CLASS = "kube32-local"

@@ -11,13 +11,18 @@ PSRAM = "esp32.io/psram"
 GPIO = "esp32.io/gpio"
 ADC = "esp32.io/adc"
 I2C = "esp32.io/i2c"
+UART = "esp32.io/uart"
+
+Unit = tuple[str, int]
+"""One specific pin, channel or bus as (resource name, number), such as `("esp32.io/gpio", 4)` for GPIO 4."""
 
 DEVICE_DOMAIN = "hardware.kube32.io/"
-_DEVICE_NAMES = (
-    *("sd", "ipc", "tft-display", "keyboard", "speaker", "chip-temp", "microphone"),
-    *("touch", "led", "camera", "interact", "imu", "motor", "qr-scanner"),
+ONBOARD_DEVICES = (
+    *("tft-display", "keyboard", "touch", "speaker", "microphone", "led", "chip-temp", "camera", "interact", "imu"),
+    *("motor", "qr-scanner"),
 )
-DEVICES = tuple(DEVICE_DOMAIN + name for name in _DEVICE_NAMES)
+"""The names of the devices that are built into some boards, in the order in which kube32's scheduler checks them."""
+DEVICES = tuple(DEVICE_DOMAIN + name for name in ("sd", "ipc", *ONBOARD_DEVICES))
 """The resources that grant the use of a device in any version of kube32. They are not counted."""
 
 
@@ -63,6 +68,8 @@ PERIPHERALS = {f"esp32.io/{peripheral.name}": peripheral for peripheral in _TABL
 """The peripherals by resource name, in the order in which kube32's scheduler checks them."""
 
 PIN_RESOURCES = tuple(resource for resource, item in PERIPHERALS.items() if item.layout == "pin")
+
+RMT_CHANNELS = tuple(resource for resource, item in PERIPHERALS.items() if item.layout == "channel")
 
 ROUTED_PERIPHERALS = {resource: item for resource, item in PERIPHERALS.items() if item.layout != "pin"}
 """The buses and channels, whose pins a pod can choose."""

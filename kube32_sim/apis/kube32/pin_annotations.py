@@ -21,17 +21,43 @@ def parse_number(text: str) -> int | None:
     return int(text) if text.isascii() and text.isdecimal() and len(text) <= 9 else None
 
 
+def parse_settings(text: str) -> list[tuple[str, str]]:
+    """Split an annotation's value into names and values. Raise ValueError if an item lacks either."""
+    items = (item.partition("=") for item in text.split(",") if item.strip(_BLANKS))
+    settings = [(key.strip(_BLANKS).lower(), value.strip(_BLANKS)) for key, _, value in items]
+    if not all(key and value for key, value in settings):
+        raise ValueError("must be a list of NAME=VALUE")
+    return settings
+
+
+def read_pins(name: str, text: str) -> tuple[int, ...]:
+    """Return the pins that an annotation assigns, or raise ValueError. Like the scheduler, check no other setting."""
+    keys = _SYNTAX[name.rstrip(_DIGITS)].pins
+    try:
+        settings = dict(parse_settings(text))
+    except ValueError:
+        settings = {}
+    pins = tuple(pin for key in keys if (pin := parse_number(settings.get(key, ""))) is not None)
+    if len(pins) < len(keys):
+        raise _build_syntax_error(name)
+    return pins
+
+
+def _build_syntax_error(name: str) -> ValueError:
+    options = _SYNTAX[name.rstrip(_DIGITS)].options
+    return ValueError(f"must be {describe_syntax(name)}, optionally with {' and '.join(options)}")
+
+
 def parse_pins(name: str, text: str) -> tuple[int, ...]:
-    """Return the pins that an annotation assigns. Raise ValueError with a remedy if the value is malformed."""
+    """Return the pins that an annotation assigns. Raise ValueError with a remedy if a board would refuse the value."""
     syntax = _SYNTAX[name.rstrip(_DIGITS)]
-    settings: dict[str, str] = {}
-    for key, _, value in (item.partition("=") for item in text.split(",") if item.strip(_BLANKS)):
-        if (setting := key.strip(_BLANKS).lower()) in settings:
-            raise ValueError("must not repeat a setting")
-        settings[setting] = value.strip(_BLANKS)
-    pins = tuple(pin for key in syntax.pins if (pin := parse_number(settings.pop(key, ""))) is not None)
-    if len(pins) < len(syntax.pins) or not settings.keys() <= syntax.options.keys():
-        raise ValueError(f"must be {describe_syntax(name)}, optionally with {' and '.join(syntax.options)}")
+    pins = read_pins(name, text)
+    pairs = parse_settings(text)
+    if len(dict(pairs)) < len(pairs):
+        raise ValueError("must not repeat a setting")
+    settings = {key: value for key, value in pairs if key not in syntax.pins}
+    if not settings.keys() <= syntax.options.keys():
+        raise _build_syntax_error(name)
     if len(set(pins)) < len(pins):
         raise ValueError(f"{' and '.join(syntax.pins)} must be different pins")
     for key, value in settings.items():

@@ -10,6 +10,7 @@ from kube32_sim.apimachinery.output.terminal import format_noun_and_names
 from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import reports_free_resources
+from kube32_sim.apis.kube32.demand import is_misspelled_resource
 from kube32_sim.apis.kube32.peripherals import DEVICE_DOMAIN, DEVICES, PERIPHERALS, PSRAM
 from kube32_sim.apiserver.admission.plugins.pod_security import POD_TEMPLATE_PATHS
 from kube32_sim.apiserver.admission.plugins.wasm_overhead import set_overhead
@@ -17,7 +18,7 @@ from kube32_sim.apiserver.registry.write import KindHook, Write
 from kube32_sim.features.boards.hints import explain_oversized_pod, get_linux_option, uses_hardware
 from kube32_sim.features.boards.module_warnings import ModuleCheck
 from kube32_sim.features.boards.pod_targets import list_linux_selectors
-from kube32_sim.kubelet.board.firewall import describe_extra_volume_claims, is_misspelled_resource
+from kube32_sim.kubelet.board.volumes import describe_extra_volume_claims
 from kube32_sim.kubelet.state.rejection import CAPABILITY_FAILURE
 from kube32_sim.options import Firmware
 from kube32_sim.scheduler.kube32.model import KUBE32

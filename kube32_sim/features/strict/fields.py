@@ -38,8 +38,8 @@ from kube32_sim.apimachinery.group_resources import (
 from kube32_sim.apimachinery.leniency import BOARD_DOMAINS, SD_SOURCE
 from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
+from kube32_sim.apis.kube32.demand import is_misspelled_resource
 from kube32_sim.apis.kube32.peripherals import DEVICE_DOMAIN
-from kube32_sim.kubelet.board.firewall import is_misspelled_resource
 from kube32_sim.options import Firmware
 
 type Fact = Callable[[Firmware], bool]

@@ -11,7 +11,7 @@ from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.apimachinery.group_resources import DEVICES, EVENTS, NODES, PODS
-from kube32_sim.apimachinery.meta import get_namespaced_name, get_nested
+from kube32_sim.apimachinery.meta import get_name, get_namespaced_name, get_nested
 from kube32_sim.apimachinery.output.commands import Commands
 from kube32_sim.apimachinery.output.terminal import MAX_COMPARED_NAMES, pluralize
 from kube32_sim.apimachinery.types import JsonObject
@@ -23,6 +23,7 @@ from kube32_sim.apis.core.pod.state import SCHEDULER_NAMES, is_ready, is_termina
 from kube32_sim.apis.kube32.devices import get_device_name
 from kube32_sim.apis.kube32.strategy import is_rollout_active
 from kube32_sim.apiserver.registry.registry import Registry
+from kube32_sim.features.boards.hardware_reports import describe_hardware_mistakes
 from kube32_sim.features.boards.hints import describe_memory_needs
 from kube32_sim.features.why import claims, firmware, objects, services, workloads
 from kube32_sim.features.why.causal_chain import CausalLink, build_causal_chain, collapse_history
@@ -34,6 +35,7 @@ from kube32_sim.features.why.diagnosis import (
     get_pinned_node,
     reports_first_container_ready,
 )
+from kube32_sim.features.why.hardware import HardwareExplainer
 from kube32_sim.features.why.hints import PodAdvisor
 from kube32_sim.features.why.inferred_links import derive_links_from_events, derive_links_from_pod, merge_chains
 from kube32_sim.features.why.journal import CREATED, Journal
@@ -115,14 +117,17 @@ class Explainer:
             status["problems"].append(f"being deleted: {holder}")
         name = get_nested(rollout, "status.node")
         # The message is all that a rollout says while it waits for a node to forget an earlier failure.
-        is_message_needed = firmware.has_failed(rollout) or (not name and is_rollout_active(rollout))
+        is_between_nodes = not name and is_rollout_active(rollout)
+        is_message_needed = is_between_nodes or firmware.has_failed(rollout) or firmware.is_held(rollout)
         if is_message_needed and (message := get_nested(rollout, "status.message")):
             status["problems"].append(message)
         node = None
         if name and not self._may_list(user, "nodes"):
             status["notes"].append(f"the state of node {name} requires permission to list nodes")
-        elif name and (stored_node := self._registry.store.get(NODES, name)):
-            node = stored_node.get_object()
+        elif (named := self._registry.store.get(NODES, name or "")) and firmware.has_told_node(
+            rollout, named.get_object()
+        ):
+            node = named.get_object()
             status["problems"] += firmware.describe_wait(rollout, node)
         if self._forecast is not None:
             status["upcoming"] = self._forecast.describe_rollout(rollout)
@@ -134,6 +139,7 @@ class Explainer:
         store = self._registry.store
         if target.kind == "Node":
             status["problems"] = describe_node_mistakes(self._registry, stored.get_object())
+            status["problems"] += self._describe_node_hardware(user, stored.get_object())
         else:
             status["problems"] = self._registry.report_problems.describe(stored.get_object())
         status["problems"] += objects.describe_missing_controller(
@@ -165,6 +171,10 @@ class Explainer:
             status["problems"] += self._describe_claims(user, target.namespace, pods)
             if self._may_list(user, "nodes"):
                 status["problems"] += self._describe_priorities(user, pods)
+                if pod := next(filter(self._is_pending, pods), None):  # The other replicas lack the same.
+                    status["problems"] += [
+                        f"pod {get_name(pod)}: {line}" for line in self._describe_hardware(user, pod)
+                    ]
                 self._add_node_findings(status, pods)
         else:
             pods = []
@@ -182,6 +192,35 @@ class Explainer:
             ]
             status["problems"] += objects.describe_events(events)
         status["hints"] = list(islice(self._iter_hints(status, user, target.kind, stored.get_object(), pods), 1))
+
+    def _create_hardware_explainer(self, user: User) -> HardwareExplainer | None:
+        """Return an explainer for what the user may see, or None if the scheduler reads no hardware."""
+        if self._scheduler is None or self._scheduler.cache.model.read_hardware is None:
+            return None
+        store = self._registry.store
+        return HardwareExplainer(
+            self._scheduler.cache,
+            lambda name: stored.get_object() if (stored := store.get(NODES, name)) else None,
+            may_name_pods=self._may_list(user, "pods"),
+            may_name_claims=self._may_list(user, "persistentvolumeclaims"),
+        )
+
+    def _describe_hardware(self, user: User, pod: JsonObject) -> list[str]:
+        """Describe the pins and the storage that a pending pod lacks. The user must be allowed to list nodes."""
+        explainer = self._create_hardware_explainer(user)
+        if explainer is None or self._scheduler is None:
+            return []
+        info = self._scheduler.cache.waiting.get(get_namespaced_name(pod))
+        if info is None or info.nominated or not (info.claim or info.requirements.spec.peripherals):
+            return []
+        reasons = self._scheduler.explain_by_node(pod)
+        return explainer.explain(info, reasons) if all(reasons.values()) else []
+
+    def _describe_node_hardware(self, user: User, node: JsonObject) -> list[str]:
+        explainer = self._create_hardware_explainer(user)
+        if explainer is None:
+            return []
+        return [*describe_hardware_mistakes(node), *filter(None, [explainer.describe_oversubscription(get_name(node))])]
 
     def _describe_priorities(self, user: User, pods: Sequence[JsonObject]) -> list[str]:
         """Describe the priority of the first pending pod, preferring one that waits for its victims."""
@@ -302,6 +341,7 @@ class Explainer:
             status["problems"] = [mismatch] if mismatch else []
         if pod is not None and may_list:
             if self._scheduler is not None:
+                status["problems"] += self._describe_hardware(user, pod)
                 status["problems"] += describe_shortages(self._scheduler.algorithm, get_namespaced_name(pod))
                 may_name_pods = self._may_list(user, "pods")
                 status["problems"] += describe_priority(self._scheduler.algorithm, pod, may_name_pods=may_name_pods)

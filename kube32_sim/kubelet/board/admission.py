@@ -1,20 +1,10 @@
-"""Admit a pod to a board, as kube32's kubelet does.
-
-`BoardLedger.check` has the rules for memory and the SD card, and `firewall.py` has those for pins and buses.
-"""
-
-from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+"""Admit a pod to a board, as kube32's kubelet does. `ledger.py` has the rules for memory and hardware."""
 
 from kube32_sim.apimachinery.meta import get_annotations, get_nested
 from kube32_sim.apimachinery.quantity import NANO, parse_amount, parse_nanos
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.requests import Amounts, get_container_requests_or_limits
-from kube32_sim.apis.kube32.i2c_devices import I2C_DEVICE
-from kube32_sim.apis.kube32.memory import compute_charge, estimate_module_overhead, read_linear_memory, select_overhead
-from kube32_sim.apis.kube32.node_files import CARD_RESOURCE
-from kube32_sim.apis.kube32.peripherals import PIN_RESOURCES, PSRAM
-from kube32_sim.kubelet.board.firewall import BusInUseError, FirewallError, HardwareClaims, UnitAllocator, read_claims
+from kube32_sim.apis.core.pod.requests import get_container_requests_or_limits
+from kube32_sim.apis.kube32.memory import estimate_module_overhead
 from kube32_sim.kubelet.board.lifecycle import (
     check_image_pull,
     fail_to_start,
@@ -23,18 +13,13 @@ from kube32_sim.kubelet.board.lifecycle import (
     wait_for_image,
 )
 from kube32_sim.kubelet.interface import NodeContext, StartProblems
-from kube32_sim.kubelet.node_types import KIB, NodeType
-from kube32_sim.kubelet.pods.ledger import ResourceLedger, build_out_of_resource_rejection
+from kube32_sim.kubelet.node_types import KIB
+from kube32_sim.kubelet.pods.ledger import build_out_of_resource_rejection
 from kube32_sim.kubelet.pods.transitions import reject_pod
 from kube32_sim.kubelet.pods.worker import PodWorker
-from kube32_sim.kubelet.state.grant import ResourceGrant
 from kube32_sim.kubelet.state.kubelet import PodEntry
 from kube32_sim.kubelet.state.pod import AdvanceResult, create_pod_state
 from kube32_sim.kubelet.state.rejection import (
-    BUS_IN_USE,
-    CAPABILITY_FAILURE,
-    INSUFFICIENT_MEMORY,
-    RETRY_SECONDS,
     Rejection,
 )
 
@@ -118,141 +103,3 @@ def _parse_millicores(text: str) -> int:
 
 def _format_millicores(amount: int) -> str:
     return f"{amount}m" if amount % 1000 else str(amount // 1000)
-
-
-class BoardLedger(ResourceLedger):
-    """The memory, pins and buses that running pods hold on a board.
-
-    If the board type is unknown, pins and buses are only counted instead of being tracked individually. With `strict`,
-    each pod also takes the memory of the Wasm runtime. A firmware that sets `spec.overhead` counts that instead.
-    """
-
-    def __init__(self, node_type: NodeType, *, strict: bool = False) -> None:
-        super().__init__(node_type)
-        self._overhead = select_overhead(is_in_spec=node_type.firmware.sets_overhead, strict=strict)
-        self._sharers: list[ResourceGrant] = []  # the grants that share an I2C bus
-
-    def add(self, grant: ResourceGrant) -> None:
-        super().add(grant)
-        if grant.shared_units:
-            self._sharers.append(grant)
-
-    def remove(self, grant: ResourceGrant) -> None:
-        super().remove(grant)
-        if grant.shared_units:
-            self._sharers.remove(grant)
-
-    @staticmethod
-    def get_restore_sort_key(pod: JsonObject) -> tuple[int, str]:
-        return get_grant_restore_sort_key(pod)
-
-    def restore(self, pod: JsonObject) -> ResourceGrant:
-        return self._allocate(pod, self._compute_memory_usage(pod["spec"]), read_claims(pod["spec"]), running=True)
-
-    def check(self, pod: JsonObject, node: JsonObject | None = None) -> ResourceGrant | Rejection:
-        memory = self._compute_memory_usage(pod["spec"])
-        for name, needed in memory.items():
-            if needed > self._total.get(name, 0):
-                return build_out_of_resource_rejection(
-                    "memory", needed, self._used.get(name, 0), self._total.get(name, 0)
-                )
-        for name, needed in memory.items():
-            if needed > self._compute_free_amount(name):
-                message = f"the pod needs {-(-needed // KIB)}Ki of {name}, which is more than the node has free"
-                return Rejection(INSUFFICIENT_MEMORY, message)
-        claims = read_claims(pod["spec"])
-        try:
-            if claims.problem:
-                raise FirewallError(claims.problem)
-            grant = self._allocate(pod, memory, claims, running=False)
-        except BusInUseError as error:
-            return Rejection(BUS_IN_USE, f"{error}; retrying every {RETRY_SECONDS[BUS_IN_USE]:g} s")
-        except FirewallError as error:
-            return Rejection(CAPABILITY_FAILURE, f"Capability Admission Rejected: {error}", detail=str(error))
-        if claims.needs_card and not self._total.get(CARD_RESOURCE):
-            return Rejection(CAPABILITY_FAILURE, "the pod's volume needs a microSD card, but the node has none")
-        return grant
-
-    def compute_allocatable(self, grants: Iterable[ResourceGrant]) -> Amounts:
-        free = dict(self._total)
-        for amounts in self.list_usage(list(grants)):
-            for name, amount in amounts.items():
-                if name in free:
-                    free[name] = max(0, free[name] - amount)
-        for name in () if self._node_type.firmware.has_constant_memory else free.keys() & ("memory", PSRAM):
-            free[name] -= free[name] % KIB
-        return free
-
-    def list_usage(self, grants: Sequence[ResourceGrant]) -> list[Mapping[str, int]]:
-        """Return the amounts of each grant, followed by those of the buses and pins that the grants share."""
-        chip = self._node_type.chip
-        shared = {unit for grant in grants for unit in grant.shared_units}
-        counts = Counter(resource for resource, number in shared if chip and number in chip.units[resource])
-        return [*(grant.amounts for grant in grants), counts]
-
-    def _compute_free_amount(self, name: str) -> int:
-        return self._total.get(name, 0) - self._used.get(name, 0)
-
-    def _compute_memory_usage(self, spec: JsonObject) -> Amounts:
-        """Return the bytes that a pod takes from memory and from PSRAM."""
-        charge = compute_charge(spec, self._overhead)
-        if PSRAM not in self._total:
-            return {"memory": charge.pooled}
-        if self._node_type.chip is not None and self._node_type.chip.shared_pool:
-            return dict.fromkeys(("memory", PSRAM), charge.pooled)
-        return {"memory": charge.memory, PSRAM: charge.psram}
-
-    def _allocate(self, pod: JsonObject, memory: Amounts, claims: HardwareClaims, *, running: bool) -> ResourceGrant:
-        if not claims.named and not claims.counts and I2C_DEVICE not in get_annotations(pod):
-            return ResourceGrant(memory)
-        chip = self._node_type.chip
-        metadata = pod["metadata"]
-        if chip is None:
-            for name, count in () if running else claims.count_by_resource().items():
-                if count > self._compute_free_amount(name):
-                    raise FirewallError(
-                        f"Insufficient {name}: requested {count}, available {self._compute_free_amount(name)}"
-                    )
-            return ResourceGrant({**memory, **claims.count_by_resource()})
-        allocator = UnitAllocator(self._node_type.name, chip, self._owners, self._sharers, running=running)
-        counts = allocator.allocate(claims, get_annotations(pod))
-        owner = f"{metadata.get('namespace', 'default')}/{metadata.get('name', '')}"
-        return ResourceGrant(
-            {**memory, **counts},
-            tuple(allocator.units),
-            owner,
-            i2c_device=allocator.i2c_device,
-            shared_units=tuple(allocator.shared_units),
-        )
-
-
-def get_grant_restore_sort_key(pod: JsonObject) -> tuple[int, str]:
-    """Return a sort key that orders running pods for restoring their resource grants, oldest first.
-
-    Pods that request GPIOs or ADC channels by count come last, so that they cannot take a pin or channel that another
-    pod requests by name. Pods that share an I2C bus come first, so that a request by count cannot take that bus.
-    """
-    counted = read_claims(pod["spec"]).counts
-    is_last = any(name in counted for name in PIN_RESOURCES)
-    rank = 2 if is_last else 0 if I2C_DEVICE in get_annotations(pod) else 1
-    return rank, (pod.get("status") or {}).get("startTime") or ""
-
-
-def compute_board_usage(
-    pods: Iterable[JsonObject], node_type: NodeType | None = None, *, strict: bool = False
-) -> Amounts:
-    """Return the total resources that the given running pods use on a board.
-
-    Shared I2C buses, and the GPIO pins that any bus occupies, are counted only if `node_type` is given and defines a
-    chip. With `strict` and a `node_type`, the memory includes that of the Wasm runtime.
-    """
-    used = Counter[str]()
-    if node_type is not None:
-        ledger = BoardLedger(node_type, strict=strict)
-        for amounts in ledger.list_usage([ledger.restore(pod) for pod in pods]):
-            used.update(amounts)
-        return dict(used)
-    for pod in pods:
-        memory, psram = read_linear_memory(pod["spec"].get("containers") or ())
-        used.update({"memory": memory, PSRAM: psram, **read_claims(pod["spec"]).count_by_resource()})
-    return dict(used)

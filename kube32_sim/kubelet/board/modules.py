@@ -6,8 +6,8 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.kube32 import modules, node_files
 from kube32_sim.apis.kube32.wasm import read_interface
 from kube32_sim.client import BLOBS, Client, find_object
+from kube32_sim.kubelet.chip import Chip
 from kube32_sim.kubelet.interface import StartProblems
-from kube32_sim.kubelet.node_types import Chip
 from kube32_sim.kubelet.state.rejection import IMAGE_ERROR, Rejection
 from kube32_sim.options.embedded_modules import EmbeddedModules
 

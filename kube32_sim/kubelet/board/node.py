@@ -7,6 +7,7 @@ from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import kube32
 from kube32_sim.apis.core.node_state import MEMORY_FREE_ANNOTATION, MEMORY_RESOURCES, list_constant_resources
+from kube32_sim.apis.kube32.inventory import FREE_PERIPHERALS, format_inventory
 from kube32_sim.apis.kube32.local_claims import CARD, FLASH
 from kube32_sim.apis.kube32.node_files import CARD_RESOURCE
 from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
@@ -21,6 +22,7 @@ from kube32_sim.kubelet.node.objects import (
     index_conditions_by_type,
 )
 from kube32_sim.kubelet.node_types import BOARD_OS, KIB, NodeType
+from kube32_sim.kubelet.state.grant import FreeResources
 from kube32_sim.version import KUBE32_VERSION
 
 # A board reports the MemoryPressure condition while it has fewer free bytes than this.
@@ -56,6 +58,8 @@ class BoardNodeBuilder(NodeBuilder):
         self._rules = node_type.firmware.board
         self.reports_times = not is_sparse or node_type.firmware.reports_condition_times
         self.reports_boot_id = not is_sparse
+        allocatable = node_type.compute_allocatable()
+        self._totals = {name: allocatable[name] for name in MEMORY_RESOURCES if name in allocatable}
 
     def build_annotations(self, existing: Mapping[str, str]) -> dict[str, str]:
         # Prefer the Node's existing annotations to the factory values, so that a firmware update survives a restart of
@@ -72,10 +76,13 @@ class BoardNodeBuilder(NodeBuilder):
             annotations[BOARD_DEFINITION] = self.node_type.definition
         return annotations
 
-    def build_usage_annotations(self, free: Mapping[str, int]) -> dict[str, str]:
-        if not self.node_type.firmware.has_constant_memory:
-            return {}
-        return {MEMORY_FREE_ANNOTATION: format_amount("memory", free.get("memory", 0))}
+    def build_usage_annotations(self, free: FreeResources) -> dict[str, str]:
+        annotations = {}
+        if self.node_type.firmware.has_constant_memory:
+            annotations[MEMORY_FREE_ANNOTATION] = format_amount("memory", free.amounts.get("memory", 0))
+        if free.peripherals is not None:
+            annotations[FREE_PERIPHERALS] = format_inventory(free.peripherals)
+        return annotations
 
     def build_spec(self, name: str) -> JsonObject:
         return {}
@@ -101,17 +108,16 @@ class BoardNodeBuilder(NodeBuilder):
                 {"type": "FirmwareUpdate", "status": "False", "reason": "UpToDate", "message": "firmware is up to date"}
             )
 
-    def list_conditions(self, free: Mapping[str, int], node: JsonObject | None) -> tuple[NodeCondition, ...]:
-        is_full = "memory" in free and free["memory"] < MEMORY_PRESSURE_THRESHOLD
+    def list_conditions(self, free: FreeResources, node: JsonObject | None) -> tuple[NodeCondition, ...]:
+        is_full = "memory" in free.amounts and free.amounts["memory"] < MEMORY_PRESSURE_THRESHOLD
         return READY, _MEMORY_PRESSURE if is_full else NO_MEMORY_PRESSURE
 
-    def get_reported_amounts(self, free: Mapping[str, int], node: JsonObject | None) -> Mapping[str, int]:
+    def get_reported_amounts(self, free: FreeResources, node: JsonObject | None) -> Mapping[str, int]:
         if not (self.node_type.firmware.has_constant_memory or (node and list_constant_resources(node))):
-            return free
+            return free.amounts
         # Newer firmware reports the total of some resources instead of the free amount, and the scheduler subtracts the
         # pods' requests itself. Keep reporting totals on such a Node, or its pods would count twice.
-        totals = self.node_type.compute_allocatable()
-        return {name: totals.get(name, amount) if name in MEMORY_RESOURCES else amount for name, amount in free.items()}
+        return {**free.amounts, **{name: total for name, total in self._totals.items() if name in free.amounts}}
 
     def format_resources(self, values: Mapping[str, int]) -> dict[str, str]:
         """Also list each resource under its `esp.io/` alias. An imported board gets only the aliases that it had."""

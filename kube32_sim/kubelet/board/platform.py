@@ -8,12 +8,14 @@ from kube32_sim.apis.kube32.modules import find_module_source
 from kube32_sim.apis.sim.annotations import NodeFault
 from kube32_sim.kubelet.board import admission, lifecycle, sparse_status
 from kube32_sim.kubelet.board.firmware import FirmwareUpdater
+from kube32_sim.kubelet.board.ledger import BoardLedger
 from kube32_sim.kubelet.board.modules import load_module
 from kube32_sim.kubelet.board.node import BoardNodeBuilder
 from kube32_sim.kubelet.board.restore import restore_board_state
 from kube32_sim.kubelet.board.status import generate_board_status, has_transitioned
+from kube32_sim.kubelet.chip import Chip
 from kube32_sim.kubelet.interface import NodeContext, Platform, StartProblems
-from kube32_sim.kubelet.node_types import Chip, NodeType
+from kube32_sim.kubelet.node_types import NodeType
 from kube32_sim.kubelet.pods.environment import check_environment
 from kube32_sim.kubelet.pods.ledger import ResourceLedger
 from kube32_sim.kubelet.pods.worker import PodWorker
@@ -54,7 +56,7 @@ class BoardPlatform(Platform):
         self._rules = rules
 
     def create_ledger(self) -> ResourceLedger:
-        return admission.BoardLedger(self._node_type, strict=self._rules.loads_modules)
+        return BoardLedger(self._node_type, strict=self._rules.loads_modules)
 
     def on_fault_change(self, before: NodeFault, context: NodeContext) -> None:
         """Do nothing, because a board has neither an eviction manager nor a graceful shutdown."""
@@ -148,11 +150,13 @@ class BoardPlatform(Platform):
             return False
         return has_transitioned(entry.outbox.published, state)
 
-    def restore_allocations(self, worker: PodWorker, state: PodState, context: NodeContext) -> None:
+    def restore_allocations(
+        self, worker: PodWorker, state: PodState, context: NodeContext, node: JsonObject | None
+    ) -> None:
         if state.blocked is None:
             worker.runtime.record.pod_ip = worker.runtime.host_ip
         if self.holds_resources(state):
-            context.pods.set_grant(worker, context.pods.ledger.restore(worker.pod))
+            context.pods.set_grant(worker, context.pods.ledger.restore(worker.pod, node))
 
 
 async def _charge_card_modules(context: NodeContext, chip: Chip) -> None:
@@ -169,4 +173,4 @@ async def _charge_card_modules(context: NodeContext, chip: Chip) -> None:
         if not has_ended_meanwhile:
             context.pods.set_grant(worker, None)  # Release the old grant first, because the new one has the same pins.
             pod = admission.with_card_overhead(worker.pod, loaded.card_module_size)
-            context.pods.set_grant(worker, context.pods.ledger.restore(pod))
+            context.pods.set_grant(worker, context.pods.ledger.restore(pod, context.status.node))

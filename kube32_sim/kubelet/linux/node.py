@@ -16,6 +16,7 @@ from kube32_sim.kubelet.node.objects import (
     format_uuid,
 )
 from kube32_sim.kubelet.node_types import NodeType
+from kube32_sim.kubelet.state.grant import FreeResources
 from kube32_sim.version import GIT_VERSION, PROVIDER, VERSION
 
 _CONDITIONS = (
@@ -53,14 +54,14 @@ class LinuxNodeBuilder(NodeBuilder):
         status["nodeInfo"] = _build_linux_info(name, self.node_type)
         status["addresses"].append({"type": "Hostname", "address": name})
 
-    def list_conditions(self, free: Mapping[str, int], node: JsonObject | None) -> tuple[NodeCondition, ...]:
+    def list_conditions(self, free: FreeResources, node: JsonObject | None) -> tuple[NodeCondition, ...]:
         injected = None if node is None else _FAULT_CONDITIONS.get(get_node_fault(node).kind)
         if injected is None:
             return _CONDITIONS
         return tuple(injected if condition[0] == injected[0] else condition for condition in _CONDITIONS)
 
-    def get_reported_amounts(self, free: Mapping[str, int], node: JsonObject | None) -> Mapping[str, int]:
-        return free
+    def get_reported_amounts(self, free: FreeResources, node: JsonObject | None) -> Mapping[str, int]:
+        return free.amounts
 
     def keeps_unknown_resources(self, before: JsonObject, status: JsonObject) -> bool:
         # An unchanged OS image means that the Node already ran Linux. Resources that its type lacks were then added by

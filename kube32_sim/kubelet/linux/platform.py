@@ -115,7 +115,9 @@ class LinuxPlatform(Platform):
     def should_write_status(self, entry: PodEntry, state: PodState, *, is_deleting: bool) -> bool:
         return not is_waiting_for_hook(state.all_containers)
 
-    def restore_allocations(self, worker: PodWorker, state: PodState, context: NodeContext) -> None:
+    def restore_allocations(
+        self, worker: PodWorker, state: PodState, context: NodeContext, node: JsonObject | None
+    ) -> None:
         pod = worker.pod
         # A pod without an IP address in its status gets one later, at admission. Assigning it now could take the
         # address of a pod that has not been restored yet.

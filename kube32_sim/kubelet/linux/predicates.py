@@ -36,7 +36,7 @@ class PredicateLedger(ResourceLedger):
         super().remove(grant)
         self._ports.subtract(grant.host_ports)
 
-    def restore(self, pod: JsonObject) -> ResourceGrant:
+    def restore(self, pod: JsonObject, node: JsonObject | None = None) -> ResourceGrant:
         constraints = _read_constraints(pod)
         return ResourceGrant(constraints.requests, host_ports=constraints.host_ports)
 

@@ -12,9 +12,9 @@ from math import inf
 from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.clock.timers import Callback, do_nothing
 from kube32_sim.apimachinery.group_resources import LEASES, NODES
-from kube32_sim.apis.core.pod.requests import Amounts
 from kube32_sim.kubelet.node.status import NodeStatusManager
 from kube32_sim.kubelet.retry import INITIAL_RETRY_DELAY, MAX_RETRY_DELAY, try_call
+from kube32_sim.kubelet.state.grant import FreeResources
 from kube32_sim.kubelet.state.node import RenewalState, ReportState
 
 USAGE_REPORT_DELAY = 1.5
@@ -177,8 +177,8 @@ class StatusReporter:
             self._state.is_due = True
             self._wake()
 
-    async def report_if_due(self, free: Amounts) -> None:
-        """Report the status if that is due or `free`, the node's allocatable resources, has changed."""
+    async def report_if_due(self, free: FreeResources) -> None:
+        """Report the status if that is due or the node's free resources have changed."""
         self.note_activity()
         now = self._clock.now()
         if not self._needs_report(free, now):
@@ -200,7 +200,7 @@ class StatusReporter:
             self._schedule(now + state.backoff)
             state.backoff = min(MAX_RETRY_DELAY, state.backoff * 2)
 
-    def _needs_report(self, free: Amounts, now: float) -> bool:
+    def _needs_report(self, free: FreeResources, now: float) -> bool:
         """Return whether to report at once. If `free` has only shrunk, schedule a deferred report instead."""
         # The next report is more than one interval away only if the clock was set back.
         if self._state.is_due or not now < self._state.report_at <= now + self._interval:
@@ -208,7 +208,7 @@ class StatusReporter:
         node = self._node.state
         if free == node.reported:
             return False
-        if not node.reported or any(amount > node.reported.get(name, 0) for name, amount in free.items()):
+        if node.reported is None or free.has_more_than(node.reported):
             return True
         if not node.is_report_deferred:
             node.is_report_deferred = True

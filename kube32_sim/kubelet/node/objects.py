@@ -12,23 +12,23 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import kube32
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, get_runs_as
 from kube32_sim.apis.core.node_ttl import TTL_ANNOTATION
-from kube32_sim.apis.kube32.local_claims import STORAGE_MEDIUM
+from kube32_sim.apis.kube32.inventory import FREE_PERIPHERALS
+from kube32_sim.apis.kube32.local_claims import STORAGE_CAPACITY, STORAGE_FREE, STORAGE_MEDIUM
 from kube32_sim.apis.kube32.node_files import CARD_RESOURCE
-from kube32_sim.apis.kube32.peripherals import PERIPHERALS, PSRAM
+from kube32_sim.apis.kube32.peripherals import DEVICES, PERIPHERALS, PSRAM
 from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
 from kube32_sim.kubelet.node import addresses
 from kube32_sim.kubelet.node_types import NodeType, detect_node_type
+from kube32_sim.kubelet.state.grant import FreeResources
 from kube32_sim.version import PROVIDER
 
 EPOCH = "1970-01-01T00:00:00Z"
 RESOURCE_FIELDS = ("capacity", "allocatable")
 RESOURCE_ALIASES = {name: name.replace("esp32.io/", "esp.io/") for name in (*PERIPHERALS, PSRAM)}
-_OPTIONAL_RESOURCES = frozenset(
-    {*RESOURCE_ALIASES, *RESOURCE_ALIASES.values(), CARD_RESOURCE, "ephemeral-storage", "pods"}
-)
+_OPTIONAL_RESOURCES = frozenset({*RESOURCE_ALIASES, *RESOURCE_ALIASES.values(), *DEVICES, "ephemeral-storage", "pods"})
 BYTE_RESOURCES = ("memory", "ephemeral-storage", PSRAM, RESOURCE_ALIASES[PSRAM], CARD_RESOURCE)
 
-STORAGE_ANNOTATIONS = (STORAGE_MEDIUM, "kube32.io/storage-capacity", "kube32.io/storage-free")
+STORAGE_ANNOTATIONS = (STORAGE_MEDIUM, STORAGE_CAPACITY, STORAGE_FREE)
 
 # The kubelet manages these annotations of its Node. It removes any that its node type does not set, because they may be
 # left over from a time when the Node had another type.
@@ -52,7 +52,7 @@ NO_MEMORY_PRESSURE = (
 
 
 class NodeBuilder(ABC):
-    """Builds the Node of one node type. All methods are pure, and `free` is always the allocatable resources.
+    """Builds the Node of one node type. All methods are pure.
 
     Attributes:
         foreign_entries: The types of the conditions and addresses that only other kinds of node report.
@@ -73,7 +73,7 @@ class NodeBuilder(ABC):
     def build_annotations(self, existing: Mapping[str, str]) -> dict[str, str]:
         """Return the kubelet's annotations for a Node that has `existing` so far."""
 
-    def build_usage_annotations(self, free: Mapping[str, int]) -> dict[str, str]:
+    def build_usage_annotations(self, free: FreeResources) -> dict[str, str]:
         """Return the annotations that the kubelet writes with each status report. Most nodes have none."""
         return {}
 
@@ -86,11 +86,11 @@ class NodeBuilder(ABC):
         """Add `nodeInfo`, `daemonEndpoints` and any further addresses and conditions to a new status for `node`."""
 
     @abstractmethod
-    def list_conditions(self, free: Mapping[str, int], node: JsonObject | None) -> tuple[NodeCondition, ...]:
+    def list_conditions(self, free: FreeResources, node: JsonObject | None) -> tuple[NodeCondition, ...]:
         """Return the conditions that the kubelet reports with each heartbeat."""
 
     @abstractmethod
-    def get_reported_amounts(self, free: Mapping[str, int], node: JsonObject | None) -> Mapping[str, int]:
+    def get_reported_amounts(self, free: FreeResources, node: JsonObject | None) -> Mapping[str, int]:
         """Return the amounts for the `status.allocatable` of `node`."""
 
     def format_resources(self, values: Mapping[str, int]) -> dict[str, str]:
@@ -111,7 +111,7 @@ class NodeBuilder(ABC):
 
     # What all kinds have in common.
 
-    def build_node(self, name: str, free: Mapping[str, int], now: float, ttl: int | None = None) -> JsonObject:
+    def build_node(self, name: str, free: FreeResources, now: float, ttl: int | None = None) -> JsonObject:
         """Build the Node object that a kubelet registers."""
         metadata: JsonObject = {"name": name, "labels": build_node_labels(name, self.node_type)}
         own = self.build_annotations({}) | self.build_usage_annotations(free)
@@ -139,6 +139,8 @@ class NodeBuilder(ABC):
                 key: labels[key] for key in self.node_type.labels if labels.get(key) not in (None, old.get(key))
             }
         new_annotations = dict.fromkeys(_OWNED_ANNOTATIONS) | self.build_annotations(annotations)
+        if not self.node_type.reports_peripherals:
+            new_annotations[FREE_PERIPHERALS] = None
         changes = {
             "labels": {key: value for key, value in new_labels.items() if labels.get(key) != value},
             "annotations": {key: value for key, value in new_annotations.items() if annotations.get(key) != value},
@@ -154,7 +156,7 @@ class NodeBuilder(ABC):
     def _build_full_spec(self, name: str) -> JsonObject:
         return {"providerID": f"{PROVIDER}{self.node_type.name}/{name}", **self.build_spec(name)}
 
-    def build_full_status_patch(self, node: JsonObject, free: Mapping[str, int], now: float) -> JsonObject:
+    def build_full_status_patch(self, node: JsonObject, free: FreeResources, now: float) -> JsonObject:
         """Build a strategic merge patch of the whole status that also removes the entries of a previous node type.
 
         An imported Node keeps its capacity, addresses and system info.
@@ -178,7 +180,7 @@ class NodeBuilder(ABC):
             status[field] += [{"type": kind, "$patch": "delete"} for kind in self.foreign_entries if kind in present]
         return status
 
-    def _build_status(self, name: str, free: Mapping[str, int], node: JsonObject | None, now: float) -> JsonObject:
+    def _build_status(self, name: str, free: FreeResources, node: JsonObject | None, now: float) -> JsonObject:
         address = addresses.derive_node_ip(name, self.node_type)
         status: JsonObject = {
             "capacity": self.format_resources(self.node_type.compute_capacity()),
@@ -190,7 +192,7 @@ class NodeBuilder(ABC):
             status["nodeInfo"] = _preserve_boot_id(status["nodeInfo"], node)
         return status
 
-    def build_heartbeat_patch(self, free: Mapping[str, int], node: JsonObject | None, now: float) -> JsonObject:
+    def build_heartbeat_patch(self, free: FreeResources, node: JsonObject | None, now: float) -> JsonObject:
         """Build a strategic merge patch of the node status with allocatable resources and conditions.
 
         A condition keeps the transition time that it has in `node`, unless its status changes.
@@ -219,7 +221,7 @@ class NodeBuilder(ABC):
             "lastTransitionTime": _get_transition_time(before, status, now),
         }
 
-    def get_last_report_time(self, node: JsonObject, free: Mapping[str, int]) -> str:
+    def get_last_report_time(self, node: JsonObject, free: FreeResources) -> str:
         """Return the Node's last heartbeat timestamp, or "" if it has none or its status is outdated.
 
         The status is outdated if reporting `free` as allocatable would change more than the heartbeat times.

@@ -11,13 +11,13 @@ from kube32_sim.apimachinery.errors import ApiError, already_exists
 from kube32_sim.apimachinery.meta import get_labels, strip_managed_fields
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, has_simulated_kubelet, is_node_ready
-from kube32_sim.apis.core.pod.requests import Amounts
 from kube32_sim.apis.sim.annotations import NO_FAULT, NodeFault, get_node_fault, validate_sim_annotations
 from kube32_sim.client import LEASES, NODES, Client, HeartbeatClient, WatchEvent, find_object
 from kube32_sim.client.runtime.controller import Emit, build_object_reference
 from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.kubelet.node.objects import EPOCH, NodeBuilder, build_lease, build_lease_spec, derive_boot_id
 from kube32_sim.kubelet.retry import list_and_watch
+from kube32_sim.kubelet.state.grant import FreeResources
 from kube32_sim.kubelet.state.node import NodeState, PowerState
 from kube32_sim.storage.interface import HeartbeatWriter
 from kube32_sim.storage.objects import Heartbeat
@@ -86,7 +86,7 @@ class NodeStatusManager:
         """Whether the Node's conditions have timestamps."""
         return self._builder.reports_times
 
-    async def register(self, free: Amounts, *, may_create: bool) -> None:
+    async def register(self, free: FreeResources, *, may_create: bool) -> None:
         """Create the Node or adopt an existing one, and then renew its Lease.
 
         An existing Node and its Lease are left unchanged if the Node has an injected fault that prevents writes.
@@ -115,7 +115,7 @@ class NodeStatusManager:
         self.state.warnings = []
         self._warn_invalid_annotations(node)
 
-    async def resume(self, free: Amounts) -> LastHeartbeats | None:
+    async def resume(self, free: FreeResources) -> LastHeartbeats | None:
         """Adopt the existing Node and Lease without writing. A deleted Node is not recreated.
 
         Return None if the Lease cannot be read, in which case the caller must register the node.
@@ -141,12 +141,12 @@ class NodeStatusManager:
             return LastHeartbeats(reported=renewed, renewed=renewed)
         return LastHeartbeats(reported=parse_time(reported_at or EPOCH), renewed=renewed)
 
-    async def _adopt_node(self, node: JsonObject, free: Amounts, now: float) -> JsonObject:
+    async def _adopt_node(self, node: JsonObject, free: FreeResources, now: float) -> JsonObject:
         """Update the labels and status of an existing Node, which may have had another node type."""
         node = await self._write_identity(node)
         return await self._write_status(self._build_full_status(free, node, now), free)
 
-    async def _write_status(self, status: JsonObject, free: Amounts) -> JsonObject:
+    async def _write_status(self, status: JsonObject, free: FreeResources) -> JsonObject:
         """Patch the Node's status, and the annotations that belong to a report, and return the Node."""
         patch = {"status": status}
         if annotations := self._builder.build_usage_annotations(free):
@@ -160,7 +160,7 @@ class NodeStatusManager:
         self.state.is_adoption_pending = False
         return node
 
-    def _build_full_status(self, free: Amounts, node: JsonObject, now: float) -> JsonObject:
+    def _build_full_status(self, free: FreeResources, node: JsonObject, now: float) -> JsonObject:
         """Build a complete status patch, with the ID of a boot that has not been reported yet."""
         status = self._builder.build_full_status_patch(node, free, now)
         if self.state.boot_id and self._builder.reports_boot_id:
@@ -267,7 +267,7 @@ class NodeStatusManager:
                 LEASES, LEASE_NAMESPACE, self.name, version, heartbeat
             )
 
-    async def report(self, free: Amounts) -> None:
+    async def report(self, free: FreeResources) -> None:
         """Write the Node's conditions and its allocatable resources, which are given in `free`.
 
         The full status is written if the stored one may be outdated. Nothing is written if the Node is deleted, or if a

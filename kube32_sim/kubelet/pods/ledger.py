@@ -10,7 +10,7 @@ from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.requests import Amounts, compute_effective_pod_requests, get_container_requests_or_limits
 from kube32_sim.kubelet.node_types import NodeType
-from kube32_sim.kubelet.state.grant import ResourceGrant, Unit
+from kube32_sim.kubelet.state.grant import FreeResources, ResourceGrant
 from kube32_sim.kubelet.state.rejection import Rejection, build_admission_rejection
 
 # The basic ledger does not limit these resources. `PredicateLedger` does, under the `kubernetes` profile.
@@ -24,21 +24,27 @@ class ResourceLedger:
         self._node_type = node_type
         self._total = node_type.compute_allocatable()
         self._used: Counter[str] = Counter()
-        self._owners: dict[Unit, str] = {}
 
     def add(self, grant: ResourceGrant) -> None:
         self._used.update(grant.amounts)
-        for unit in grant.units:
-            self._owners[unit] = grant.owner
 
     def remove(self, grant: ResourceGrant) -> None:
         self._used.subtract(grant.amounts)
-        for unit in grant.units:
-            del self._owners[unit]
 
-    def restore(self, pod: JsonObject) -> ResourceGrant:
-        """Return the resources that an already running pod holds, without checking capacity or reserving them."""
+    def restore(self, pod: JsonObject, node: JsonObject | None = None) -> ResourceGrant:
+        """Return the resources that an already running pod holds, without checking capacity or reserving them.
+
+        The last report in `node` can show which of a board's pins are in use.
+        """
         return ResourceGrant(compute_effective_pod_requests(pod["spec"], _get_container_requests, {}))
+
+    def restore_all(self, pods: Iterable[JsonObject], node: JsonObject | None = None) -> list[ResourceGrant]:
+        """Reserve the resources of pods that are already running, and return their grants in the order of `pods`."""
+        grants = {}
+        for index, pod in sorted(enumerate(pods), key=lambda item: self.get_restore_sort_key(item[1])):
+            grants[index] = self.restore(pod, node)
+            self.add(grants[index])
+        return [grants[index] for index in sorted(grants)]
 
     @staticmethod
     def get_restore_sort_key(pod: JsonObject) -> tuple[int, str]:
@@ -59,9 +65,9 @@ class ResourceLedger:
                     return build_out_of_resource_rejection(name, requested, used, capacity)
         return grant
 
-    def compute_allocatable(self, grants: Iterable[ResourceGrant]) -> Amounts:
-        """Return the amounts for the node's `status.allocatable`. Upstream's do not depend on the pods' `grants`."""
-        return dict(self._total)
+    def compute_free(self, grants: Iterable[ResourceGrant] = ()) -> FreeResources:
+        """Return what the node reports as free. Upstream's `status.allocatable` does not depend on the `grants`."""
+        return FreeResources(self._total)
 
 
 def _get_container_requests(container: JsonObject) -> Amounts:

@@ -4,7 +4,6 @@ from collections.abc import Callable, Iterator, Mapping
 from itertools import count
 
 from kube32_sim.apimachinery.meta import get_labels
-from kube32_sim.apis.core.pod.requests import Amounts
 from kube32_sim.client import Client
 from kube32_sim.kubelet.pods.ledger import ResourceLedger
 from kube32_sim.kubelet.pods.worker import PodWorker
@@ -12,7 +11,7 @@ from kube32_sim.kubelet.runtime.cached_pod import CachedPod
 from kube32_sim.kubelet.runtime.interface import RuntimeFeatures
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.kubelet.runtime.pod_runtime import NodeHandle, PodRuntime
-from kube32_sim.kubelet.state.grant import ResourceGrant
+from kube32_sim.kubelet.state.grant import FreeResources, ResourceGrant
 from kube32_sim.kubelet.state.kubelet import KubeletState, PodEntry, PodKey
 from kube32_sim.kubelet.state.rejection import RESIZE_DEFERRED
 
@@ -95,12 +94,12 @@ class PodTable:
         if self._state.pod_addresses.get(worker.runtime.pod_ip) == worker.runtime.key:
             del self._state.pod_addresses[worker.runtime.pod_ip]
 
-    def compute_allocatable(self) -> Amounts:
-        """Return the allocatable resources to report in the node's status.
+    def compute_free(self) -> FreeResources:
+        """Return the free resources to report in the Node.
 
         Only pods whose stored phase is Running can reduce them, because the scheduler accounts for the other pods.
         """
-        return self.ledger.compute_allocatable(
+        return self.ledger.compute_free(
             entry.grant for entry in self._state.live_pods.values() if entry.grant is not None and entry.cached.running
         )
 

@@ -1,14 +1,14 @@
-"""The resources that a pod holds on its node."""
+"""The resources that a pod holds on its node, and those that all its pods leave free."""
 
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, NamedTuple
 
+from kube32_sim.apis.kube32.peripherals import Unit
+
 if TYPE_CHECKING:
     from kube32_sim.apis.kube32.i2c_devices import I2cDevice
+    from kube32_sim.apis.kube32.inventory import Inventory
     from kube32_sim.scheduler.kubernetes.model import HostPort
-
-Unit = tuple[str, int]
-"""One specific pin, channel or bus as (resource name, index), such as `("esp32.io/gpio", 4)` for GPIO 4."""
 
 
 class ResourceGrant(NamedTuple):
@@ -25,3 +25,21 @@ class ResourceGrant(NamedTuple):
     host_ports: tuple[HostPort, ...] = ()
     i2c_device: I2cDevice | None = None
     shared_units: tuple[Unit, ...] = ()
+
+
+class FreeResources(NamedTuple):
+    """What a node reports as free.
+
+    Attributes:
+        amounts: Its allocatable resources.
+        peripherals: Its free pins, channels and buses, if it lists them.
+    """
+
+    amounts: Mapping[str, int]
+    peripherals: Inventory | None = None
+
+    def has_more_than(self, other: FreeResources) -> bool:
+        """Return whether anything is free that is not in `other`."""
+        if self.peripherals and other.peripherals and self.peripherals.has_more_than(other.peripherals):
+            return True
+        return any(amount > other.amounts.get(name, 0) for name, amount in self.amounts.items())

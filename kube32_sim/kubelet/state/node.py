@@ -6,9 +6,9 @@ from math import inf
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.requests import Amounts
 from kube32_sim.apis.sim.annotations import NO_FAULT, NodeFault
 from kube32_sim.kubelet.retry import INITIAL_RETRY_DELAY
+from kube32_sim.kubelet.state.grant import FreeResources
 
 
 @dataclass(slots=True)
@@ -37,7 +37,7 @@ class NodeState:
     fault: NodeFault = NO_FAULT
     watch_revision: int = 0
     heartbeat_revision: int = 0
-    reported: Amounts | None = None
+    reported: FreeResources | None = None
     is_report_deferred: bool = False
     is_adoption_pending: bool = False
     capacity_changes: Mapping[str, str | None] = field(default_factory=dict)

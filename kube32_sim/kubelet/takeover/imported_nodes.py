@@ -2,7 +2,8 @@
 
 An imported Node's runs-as annotation holds either the name of a node type or the resources that are allocatable when
 the node has no pods. In the second case, the Node keeps its labels, addresses and nodeInfo, and its
-`status.allocatable` is constant unless it is a kube32 board.
+`status.allocatable` is constant unless it is a kube32 board. If the board lists its free peripherals, the resources
+include that list, as it is without pods.
 """
 
 from collections.abc import Iterable, Mapping
@@ -15,10 +16,12 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import get_simulated_node_type, list_constant_resources, reports_free_resources
 from kube32_sim.apis.core.pod.requests import Amounts
 from kube32_sim.apis.core.pod.state import is_finished, is_pending_or_waiting
+from kube32_sim.apis.kube32.inventory import FREE_PERIPHERALS, format_inventory, parse_inventory
 from kube32_sim.apis.kube32.peripherals import PSRAM
-from kube32_sim.kubelet.board.admission import compute_board_usage
+from kube32_sim.kubelet.board.ledger import compute_board_usage
 from kube32_sim.kubelet.node_types import NodeType, detect_node_type
 from kube32_sim.kubelet.pods.ledger import IGNORED_RESOURCES
+from kube32_sim.kubelet.takeover.wiring import add_unnamed_pins, derive_wiring, release_peripherals
 
 
 @dataclass(frozen=True)
@@ -39,7 +42,9 @@ class ImportedNodeType(NodeType):
         return dict(self.allocatable_amounts)
 
 
-def format_runs_as_annotation(node: JsonObject, pods: Iterable[JsonObject] = (), *, strict: bool = False) -> str:
+def format_runs_as_annotation(
+    node: JsonObject, pods: Iterable[JsonObject] = (), *, strict: bool = False, has_other_pods: bool = False
+) -> str:
     """Return a Node's runs-as annotation value: its type name, or its allocatable resources without pods as JSON.
 
     Args:
@@ -47,6 +52,7 @@ def format_runs_as_annotation(node: JsonObject, pods: Iterable[JsonObject] = (),
         pods: The pods bound to the node. A real board subtracts the usage of running pods from its allocatable
             resources, so that usage is added back. Ignored for other nodes.
         strict: Also add back the memory of the Wasm runtime, which a strict kubelet subtracts again.
+        has_other_pods: The board may run pods that are not among `pods`, so the pins that those hold stay in use.
     """
     if get_simulated_node_type(node) and (node_type := detect_node_type(node)):
         return node_type.name
@@ -54,19 +60,24 @@ def format_runs_as_annotation(node: JsonObject, pods: Iterable[JsonObject] = (),
     capacity = status.get("capacity") or {}
     allocatable = dict(status.get("allocatable") or capacity)
     if reports_free_resources(node):
-        running = (pod for pod in pods if not is_finished(pod) and not is_pending_or_waiting(pod.get("status") or {}))
+        running = [pod for pod in pods if not is_finished(pod) and not is_pending_or_waiting(pod.get("status") or {})]
         reported = build_imported_type(orjson.dumps(allocatable).decode(), node)
         for name, used in compute_board_usage(running, reported, strict=strict).items():
             if name in allocatable and used and name not in list_constant_resources(node):
                 total = quantity.parse_value(allocatable[name]) + used
                 allocatable[name] = str(min(total, quantity.parse_value(capacity[name])) if name in capacity else total)
+        if inventory := release_peripherals(node, running) if has_other_pods else derive_wiring(node, running):
+            allocatable[FREE_PERIPHERALS] = format_inventory(inventory)
     return orjson.dumps(allocatable).decode()
 
 
 def build_imported_type(text: str, node: JsonObject) -> NodeType | None:
     """Return the type of a Node whose runs-as annotation lists resources, or None if `text` is no such list."""
-    allocatable = _parse_amounts(text)
-    if allocatable is None:
+    try:
+        entries = orjson.loads(text)
+        listed = parse_inventory(entries.pop(FREE_PERIPHERALS, ""))
+        allocatable = {name: quantity.parse_value(amount) for name, amount in entries.items()}
+    except ValueError, AttributeError, TypeError:
         return None
     status = node.get("status") or {}
     total = {name: quantity.parse_value(amount) for name, amount in (status.get("capacity") or {}).items()}
@@ -81,20 +92,17 @@ def build_imported_type(text: str, node: JsonObject) -> NodeType | None:
     # firmware, which keeps them separate on every chip.
     if chip and allocatable.get("memory") != allocatable.get(PSRAM):
         chip = replace(chip, shared_pool=False)
+    inventory = (listed or derive_wiring(node)) if is_board else None
+    if inventory is not None:
+        allocatable |= {name: count for name, count in inventory.count_units().items() if name in allocatable}
     return ImportedNodeType(
         name=own_type.name if own_type else "imported",
+        imported_inventory=inventory and add_unnamed_pins(inventory, node),
         chip=chip,
         host_ip=_get_host_ip(status),
         is_board=is_board,
         allocatable_amounts={name: amount for name, amount in allocatable.items() if name not in IGNORED_RESOURCES},
     )
-
-
-def _parse_amounts(text: str) -> Amounts | None:
-    try:
-        return {name: quantity.parse_value(amount) for name, amount in orjson.loads(text).items()}
-    except ValueError, AttributeError, TypeError:
-        return None
 
 
 def _get_host_ip(status: JsonObject) -> str:

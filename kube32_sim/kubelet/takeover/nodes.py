@@ -38,8 +38,9 @@ def resolve_node_type(
         return own_type
     if named is not None:
         return named.with_role_of(node)
-    resources = format_runs_as_annotation(node, pods, strict=strict) if annotation is None else annotation
-    return build_imported_type(resources, node)
+    if annotation is None:
+        annotation = format_runs_as_annotation(node, pods, strict=strict, has_other_pods=True)
+    return build_imported_type(annotation, node)
 
 
 def forget_previous_type(node: JsonObject) -> None:

@@ -7,7 +7,8 @@ Pods are filtered by their requests, with four exceptions for the pins and memor
 - A pod that could preempt another takes a board on which its memory fits, if it finds one or can make room.
 - No pod is bound to a board on which it would take a preemptor's memory.
 
-The exceptions for memory apply only to simulated boards.
+The exceptions for memory apply only to simulated boards. Since firmware 0.2, boards also list their wiring and their
+storage, which `board_hardware.py` filters by.
 """
 
 from dataclasses import replace
@@ -21,6 +22,7 @@ from kube32_sim.kestrel.specs import TAINT_EFFECTS
 from kube32_sim.options import BASELINE, Firmware
 from kube32_sim.scheduler.cache import PodInfo
 from kube32_sim.scheduler.interface import Decision, Nomination
+from kube32_sim.scheduler.kestrel.board_hardware import restrict_to_claim, restrict_to_peripherals
 from kube32_sim.scheduler.kestrel.board_memory import BoardMemory, get_charge
 from kube32_sim.scheduler.kestrel.model import build_model
 from kube32_sim.scheduler.kestrel.refusals import list_refusals
@@ -29,7 +31,6 @@ from kube32_sim.scheduler.kestrel.translation.held_resources import (
     require_held_memory,
     require_held_pins,
 )
-from kube32_sim.scheduler.kube32.claims import restrict_to_claim
 from kube32_sim.scheduler.policy_algorithm import PolicyAlgorithm
 
 
@@ -63,7 +64,7 @@ class KestrelAlgorithm(PolicyAlgorithm):
         return super().schedule(pod)
 
     def build_checked_spec(self, pod: PodInfo) -> PodSpec:
-        spec = restrict_to_claim(self.cache, pod)
+        spec = restrict_to_peripherals(self.cache, restrict_to_claim(self.cache, pod))
         if not pod.is_requeued and not pod.nominated:
             return self.board_memory.avoid_reserved_memory(spec)
         self.board_memory.refresh()
@@ -80,9 +81,10 @@ class KestrelAlgorithm(PolicyAlgorithm):
     def select_node_for_victim(self, spec: PodSpec) -> tuple[int, Node] | None:
         """Return the score and the node that a pod would get if it were a waiting victim, or None if none fits."""
         self.board_memory.refresh()
-        return self.select_node(_restrict_victim(spec))
+        return self.select_node(restrict_to_peripherals(self.cache, _restrict_victim(spec)))
 
     def _compute_decision(self, spec: PodSpec, nominated: Node | None) -> Decision:
+        spec = restrict_to_peripherals(self.cache, spec)
         if nominated is not None:
             # The kubelet would reject a preemptor that is bound while a victim still holds pins that it needs.
             spec = require_held_pins(spec, keep_filter=True)
@@ -103,7 +105,7 @@ class KestrelAlgorithm(PolicyAlgorithm):
         if nominated is None and not self._may_preempt(spec):
             return None
         # The filters only count buses, but a pod that names bus 0 gains nothing if the holder of bus 1 is evicted.
-        spec = require_held_memory(require_free_units(spec))
+        spec = require_held_memory(require_free_units(restrict_to_peripherals(self.cache, spec, preempts=True)))
         if nominated is not None and self._fits_after_termination(spec, nominated):
             return nominated.name, ()  # The earlier victims are still terminating, so evict no others.
         if not self._may_preempt(spec):

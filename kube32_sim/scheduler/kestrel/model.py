@@ -3,9 +3,11 @@
 from dataclasses import replace
 from functools import partial
 
+from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import MEMORY_RESOURCES
 from kube32_sim.apis.core.pod.state import list_container_statuses
+from kube32_sim.apis.kube32.demand import list_granted_requests, read_demand
 from kube32_sim.apis.kube32.memory import Overhead
 from kube32_sim.kestrel.models import Node
 from kube32_sim.kestrel.policies import KESTREL
@@ -23,7 +25,7 @@ from kube32_sim.scheduler.kestrel.translation.objects import (
 from kube32_sim.scheduler.kestrel.translation.resources import (
     RESOURCES,
 )
-from kube32_sim.scheduler.kube32.claims import CLAIM_KINDS
+from kube32_sim.scheduler.kube32.model import with_hardware
 
 
 def _read_node(obj: JsonObject) -> Node:
@@ -33,12 +35,16 @@ def _read_node(obj: JsonObject) -> Node:
     return node
 
 
-def _read_pod(pod: JsonObject, previous: PodInfo | None, overhead: Overhead = 0) -> PodRequirements:
+def _read_pod(
+    pod: JsonObject, previous: PodInfo | None, overhead: Overhead = 0, *, reads_peripherals: bool = False
+) -> PodRequirements:
     if previous is not None and _can_reuse_requirements(previous, pod):
         old = previous.requirements
         labels = build_pod_labels(pod)
         return old if old.spec.labels == labels else replace(old, spec=replace(old.spec, labels=labels))
-    return translate_pod(pod, overhead)
+    requirements = translate_pod(pod, overhead)
+    demand = read_demand(list_granted_requests(pod["spec"]), get_annotations(pod)) if reads_peripherals else None
+    return replace(requirements, spec=replace(requirements.spec, peripherals=demand)) if demand else requirements
 
 
 def _can_reuse_requirements(previous: PodInfo, pod: JsonObject) -> bool:
@@ -72,10 +78,7 @@ MODEL = ResourceModel(
 def build_model(firmware: Firmware, overhead: Overhead) -> ResourceModel:
     """Return the model for boards that run a firmware, and add `overhead` to a pod's charge."""
     constant = MEMORY_RESOURCES if firmware.has_constant_memory else ()
-    return replace(
-        MODEL,
-        read_pod=partial(_read_pod, overhead=overhead),
-        constant_resources=constant,
-        binds_local_claims=firmware.scheduling.binds_local_claims,
-        related_kinds=CLAIM_KINDS if firmware.scheduling.binds_local_claims else {},
-    )
+    has_hardware = firmware.scheduling.binds_local_claims
+    read_pod = partial(_read_pod, overhead=overhead, reads_peripherals=has_hardware)
+    model = replace(MODEL, read_pod=read_pod, constant_resources=constant)
+    return with_hardware(model) if has_hardware else model

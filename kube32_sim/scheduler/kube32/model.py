@@ -11,13 +11,14 @@ from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import MEMORY_RESOURCES, is_node_ready
 from kube32_sim.apis.core.pod.requests import compute_effective_pod_requests, get_container_requests_or_limits
+from kube32_sim.apis.kube32.demand import Demand, read_demand
 from kube32_sim.apis.kube32.peripherals import GPIO, PERIPHERALS, PSRAM, UNIT_PREFIXES
 from kube32_sim.kestrel.models import Amounts, Node, PodSpec, Request, ResourceCheck
 from kube32_sim.kestrel.policies import SchedulingPolicy
 from kube32_sim.options import BASELINE, Firmware
 from kube32_sim.scheduler.cache import PodInfo, PodRequirements, ResourceModel
-from kube32_sim.scheduler.kube32.claims import CLAIM_KINDS
-from kube32_sim.scheduler.kube32.units import list_units
+from kube32_sim.scheduler.kube32.claims import CLAIM_KINDS, read_reserved_storage
+from kube32_sim.scheduler.kube32.hardware import read_hardware
 from kube32_sim.scheduler.kubernetes.requests import parse_amounts
 
 _PREFIX = "esp32.io/"
@@ -101,7 +102,7 @@ def _decode_request(encoded: bytes, node_name: str, firmware: Firmware) -> Reque
 def _iter_counted_units(declared: list[JsonObject], firmware: Firmware) -> Iterator[str]:
     """Yield a resource for each specific unit that counts as one of that resource, such as `esp32.io/i2c-bus-0`."""
     if firmware.scheduling.counts_named_pins:  # A pin that is only read counts as none.
-        yield from filter(None, (UNIT_PREFIXES.get(_PREFIX + unit.prefix) for unit in list_units(declared)))
+        yield from (resource for resource, _ in (read_demand(declared, {}) or Demand()).named)
         return
     # A bus counts regardless of its quantity.
     for name in (name.replace(_ALIAS_PREFIX, _PREFIX) for quantities in declared for name in quantities):
@@ -189,13 +190,23 @@ def index_amounts_by_name(amounts: Amounts) -> dict[str, int]:
 def build_model(firmware: Firmware) -> ResourceModel:
     """Return the model of the scheduler in a version of kube32."""
     resources = list_resources(firmware)
-    return ResourceModel(
+    model = ResourceModel(
         replace(KUBE32, fitted=resources, defaults={"memory": firmware.default_memory}),
         resources,
         partial(read_node, firmware=firmware),
         partial(read_pod, firmware),
         schedules_all_pods=True,
-        binds_local_claims=firmware.scheduling.binds_local_claims,
-        related_kinds=CLAIM_KINDS if firmware.scheduling.binds_local_claims else {},
         constant_resources=(*MEMORY_RESOURCES, POD_SLOTS, CPU) if firmware.has_constant_memory else (),
+    )
+    return with_hardware(model) if firmware.scheduling.binds_local_claims else model
+
+
+def with_hardware(model: ResourceModel) -> ResourceModel:
+    """Return a model that also knows the boards' peripherals and storage, and the claims that are bound to them."""
+    return replace(
+        model,
+        binds_local_claims=True,
+        related_kinds={**model.related_kinds, **CLAIM_KINDS},
+        read_hardware=read_hardware,
+        read_reserved_storage=read_reserved_storage,
     )

@@ -13,13 +13,14 @@ from kube32_sim.apimachinery.selectors import NOTHING, Requirement
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import kube32
 from kube32_sim.apis.core.node_state import is_node_ready
-from kube32_sim.apis.kube32.local_claims import STORAGE_MEDIUM, find_mounted_claim
+from kube32_sim.apis.kube32.demand import read_demand, select_peripheral_annotations
+from kube32_sim.apis.kube32.local_claims import find_mounted_claim
 from kube32_sim.apis.kube32.modules import EMBEDDED_REFERENCE
+from kube32_sim.apis.kube32.needs import list_needed_devices
 from kube32_sim.kestrel.models import Request
 from kube32_sim.options import Firmware
 from kube32_sim.scheduler.cache import PodInfo, PodRequirements, ResourceModel
 from kube32_sim.scheduler.kube32 import model as boards
-from kube32_sim.scheduler.kube32.units import UnitRequest, iter_unit_requests, select_unit_annotations
 from kube32_sim.scheduler.kubernetes import model as upstream
 from kube32_sim.scheduler.kubernetes.constraints import PodTerm, SpreadConstraint, intern_selector
 from kube32_sim.scheduler.kubernetes.profiles import DEFAULT_SCHEDULER
@@ -43,29 +44,27 @@ class BoardNode(upstream.KubernetesNode):
 
     Attributes:
         modules: Its embedded modules, each with and without its digest, or None if the node does not list them.
-        medium: The kind of storage on which it keeps claims, or None if it reports none, as before 0.2.0.
     """
 
     modules: frozenset[Module] | None
-    medium: str | None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True, eq=False)
 class BoardPod(upstream.KubernetesPod):
-    """The scheduling constraints of a pod under kube32. Its amounts are in `request`.
+    """The scheduling constraints of a pod under kube32. `request` has its amounts, and `peripherals` its `Demand`.
 
     Attributes:
         module: The embedded module that its node must have.
         claim: The name of the claim that it mounts.
         needs_card: It has a volume that must be on a microSD card.
-        units: Its specific pins, buses and I2C devices.
+        devices: The resources of the built-in devices that its node must list.
         ranking: The entries of `kube32.io/prefer-nodes`, best first. Each is a node's name or `LABEL=VALUE`.
     """
 
     module: Module | None
     claim: str | None
     needs_card: bool
-    units: tuple[UnitRequest, ...]
+    devices: tuple[str, ...]
     ranking: tuple[str, ...]
 
 
@@ -90,7 +89,6 @@ def read_node(obj: JsonObject, firmware: Firmware) -> BoardNode:
     return BoardNode(
         **_get_fields(node),
         modules=_parse_modules(*node.images) if lists_modules else None,
-        medium=get_annotations(obj).get(STORAGE_MEDIUM),
     )
 
 
@@ -126,7 +124,8 @@ def read_pod(firmware: Firmware, obj: JsonObject, previous: PodInfo | None) -> P
         "image": _get_required_image(spec, annotations),
         "claim": find_mounted_claim(spec),
         "needs_card": _needs_card(spec, firmware),
-        "units": select_unit_annotations(annotations),
+        "wiring": select_peripheral_annotations(annotations),
+        "devices": list_needed_devices(annotations),
         "ranking": annotations.get(PREFER_NODES, ""),
     }
     amounts = boards.read_pod(firmware, obj, None)
@@ -155,12 +154,13 @@ def _needs_card(spec: JsonObject, firmware: Firmware) -> bool:
 def _build_requirements(pod: upstream.KubernetesPod, amounts: PodRequirements, encoded: bytes) -> PodRequirements:
     board_fields = orjson.loads(encoded)
     entries = ("=".join(map(str.strip, entry.split("=", 1))) for entry in board_fields["ranking"].split(","))
+    demand = read_demand(board_fields["declared"], board_fields["wiring"])
     record = BoardPod(
-        **_get_fields(_apply_kube32_rules(pod, amounts.spec.request)),
+        **_get_fields(replace(_apply_kube32_rules(pod, amounts.spec.request), peripherals=demand)),
         module=_parse_module(board_fields["image"]),
         claim=board_fields["claim"],
         needs_card=board_fields["needs_card"],
-        units=tuple(iter_unit_requests(board_fields["declared"], board_fields["units"])),
+        devices=tuple(board_fields["devices"]),
         ranking=tuple(filter(None, entries)),
     )
     ordinary = amounts.ordinary_spec and replace(record, request=amounts.ordinary_spec.request)

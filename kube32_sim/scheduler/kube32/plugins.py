@@ -4,16 +4,18 @@ Follows `src/scheduler/scheduler.cpp` and `topology.cpp` of that release. The ru
 are upstream's, so this module only orders and weighs them. A node counts for the first reason that rejects it.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import cast
 
 import numpy as np
 
+from kube32_sim.apis.kube32.inventory import UNIT_NUMBERS
 from kube32_sim.apis.kube32.local_claims import CARD
 from kube32_sim.apis.kube32.peripherals import GPIO
 from kube32_sim.kestrel.filters import find_untolerated_taint
 from kube32_sim.kestrel.models import Toleration
-from kube32_sim.scheduler.kube32.claims import REASON_CONFLICT, ClaimPlacement, find_claim_placement
+from kube32_sim.scheduler.kube32.claims import REASON_CONFLICT, ClaimPlacement, check_storage, find_claim_placement
+from kube32_sim.scheduler.kube32.hardware import PeripheralFit, check_peripherals, get_demand
 from kube32_sim.scheduler.kube32.model import CPU, NOT_READY
 from kube32_sim.scheduler.kube32.plugin_model import BoardNode, BoardPod, Module
 from kube32_sim.scheduler.kubernetes.pipeline import Steps
@@ -68,7 +70,7 @@ def _lacks_module(node: BoardNode, module: Module) -> bool:
 
 
 def filter_claim(cycle: SchedulingCycle) -> Iterator[Rejection]:
-    """Reject the nodes that do not have the pod's claim, or the kind of storage that its volume needs."""
+    """Reject the nodes that do not have the pod's claim, or the storage that its volume needs."""
     pod = _get_pod(cycle)
     snapshot = cycle.snapshot
     claim = ClaimPlacement() if pod.claim is None else find_claim_placement(snapshot.cache, pod.namespace, pod.claim)
@@ -79,34 +81,67 @@ def filter_claim(cycle: SchedulingCycle) -> Iterator[Rejection]:
         yield Rejection(snapshot.select_all_nodes(), reason)
     if claim.node:
         yield Rejection(snapshot.select_all_nodes_except([claim.node]), REASON_CONFLICT)
-    if medium := CARD if pod.needs_card else claim.medium:
-        yield Rejection(snapshot.select_nodes(_has_other_medium, medium), f"node(s) lack the required {medium} storage")
-    elif pod.claim is not None and not claim.node:
-        yield Rejection(~snapshot.select_nodes(_has_storage), "Insufficient local storage")
+    medium = CARD if pod.needs_card else claim.medium
+    if medium or claim.size is not None:
+        reasons = snapshot.cache.check_nodes(check_storage, medium, claim.size)
+        yield from _group_rejections(map(reasons.__getitem__, snapshot.names))
 
 
-def _has_other_medium(node: BoardNode, medium: str) -> bool:
-    return node.medium != medium
+def _group_rejections(reasons: Iterable[str | None]) -> Iterator[Rejection]:
+    """Yield a rejection for each distinct reason, given the reason of each node or None."""
+    by_node = np.array(list(reasons), object)
+    for reason in sorted(set(by_node) - {None}):
+        yield Rejection(by_node == reason, reason)
 
 
-def _has_storage(node: BoardNode) -> bool:
-    return node.medium is not None
+def _fit_peripherals(cycle: SchedulingCycle) -> list[PeripheralFit]:
+    """Return each node's result for the pod's peripherals, or no results if it needs none."""
+    demand = get_demand(cycle.pod)
+    if demand is None:
+        return []
+    fits = cycle.snapshot.cache.check_nodes(check_peripherals, demand)
+    return [fits[name] for name in cycle.snapshot.names]
 
 
-def filter_units(cycle: SchedulingCycle) -> Iterator[Rejection]:
-    for request in _get_pod(cycle).units:
-        yield Rejection(cycle.sum_pods(_holds_any, request.conflicts) > 0, request.reason)
+def filter_peripherals(cycle: SchedulingCycle) -> Iterator[Rejection]:
+    if cycle.pod.peripherals:
+        yield from _group_rejections([fit.reason for fit in _fit_peripherals(cycle)])
 
 
-def _holds_any(pod: BoardPod, names: frozenset[str]) -> bool:
-    return any(not names.isdisjoint(request.held) for request in pod.units)
+def _get_free_amounts(cycle: SchedulingCycle) -> Numbers:
+    """Return each node's free amounts, by resource.
+
+    For a pod with peripherals, kube32 counts the units that other pods take from a board's list instead of their
+    requests, so that the pins of their buses count too.
+    """
+    snapshot = cycle.snapshot
+    free = snapshot.get_free_amounts()
+    if not cycle.pod.peripherals:
+        return free
+    taken = {row: fit.taken for row, fit in enumerate(_fit_peripherals(cycle)) if fit.taken is not None}
+    rows = list(taken)
+    free = free.copy()
+    for resource in UNIT_NUMBERS:
+        index = snapshot.cache.model.resources.index(resource)
+        allocatable = snapshot.map_nodes(_get_allocatable_amount, index)[rows]
+        free[index, rows] = np.maximum(allocatable - [counts[resource] for counts in taken.values()], 0)
+    return free
 
 
 def filter_resources(cycle: SchedulingCycle) -> Iterator[Rejection]:
-    free = cycle.snapshot.get_free_amounts()
+    free = _get_free_amounts(cycle)
     resources = cycle.snapshot.cache.model.resources
     for index, minimum, reason in cycle.pod.request.checks:
         yield Rejection(free[index] < minimum, reason, resource=resources[index])
+
+
+def filter_devices(cycle: SchedulingCycle) -> Iterator[Rejection]:
+    for device in _get_pod(cycle).devices:
+        yield Rejection(cycle.snapshot.select_nodes(_lacks_device, device), f"Insufficient {device}")
+
+
+def _lacks_device(node: BoardNode, device: str) -> bool:
+    return not node.resources.get(device)
 
 
 def filter_pod_affinity(cycle: SchedulingCycle) -> Iterator[Rejection]:
@@ -138,8 +173,9 @@ _FILTERS = (
     filter_taints,
     filter_module,
     filter_claim,
-    filter_units,
+    filter_peripherals,
     filter_resources,
+    filter_devices,
     filter_pod_affinity,
     filter_spread,
 )
@@ -163,7 +199,7 @@ def score_resources(cycle: SchedulingCycle, feasible: Mask) -> Numbers:
     snapshot = cycle.snapshot
     resources = snapshot.cache.model.resources
     amounts = cycle.pod.request.amounts
-    free = snapshot.get_free_amounts()
+    free = _get_free_amounts(cycle)
     indexes = [resources.index("memory"), resources.index(GPIO)]
     if CPU in resources and amounts[resources.index(CPU)]:
         indexes.append(resources.index(CPU))

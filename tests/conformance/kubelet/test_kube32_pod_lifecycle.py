@@ -246,7 +246,8 @@ async def test_linux_node_admits_advertised_extended_resource(cluster: Engine) -
         ("rmt-tx", "pin=1,color=red", "optionally with carrier and duty"),
         ("rmt-rx", "pin=1,active=on", "active must be low or high"),
         ("rmt-tx", "pin=1, PIN=2", "must not repeat a setting"),
-        ("uart-1", "tx=1,rx=2,baud,baud=300", "must not repeat a setting"),
+        ("uart-1", "tx=1,rx=2,baud=9600,baud=300", "must not repeat a setting"),
+        ("uart-1", "tx=1,rx=2,baud,baud=300", "optionally with baud"),
         ("rmt-tx", "pin=2\n", "must be pin=<pin>"),
     ],
 )

@@ -9,6 +9,7 @@ from kube32_sim.client import NODES, PODS
 from kube32_sim.cluster.engine import Engine
 from kube32_sim.kubelet.node_types import get_builtin_node_types
 from kube32_sim.kubelet.platforms import select_platform
+from kube32_sim.kubelet.state.grant import FreeResources
 from kube32_sim.kubelet.takeover.imported_nodes import format_runs_as_annotation
 from tests.support.objects import pod
 from tests.support.restart import RestartableCluster
@@ -65,7 +66,9 @@ async def test_changed_label_affects_only_new_pods(tmp_path: Path) -> None:
 
 def test_status_patch_removes_board_resources() -> None:
     board, linux = get_builtin_node_types()["esp32-s3-psram8"], get_builtin_node_types()["linux"]
-    node = select_platform(board).node_builder.build_node("n", board.compute_allocatable(), 0)
-    patch = select_platform(linux).node_builder.build_full_status_patch(node, linux.compute_allocatable(), 0)
+    node = select_platform(board).node_builder.build_node("n", FreeResources(board.compute_allocatable()), 0)
+    patch = select_platform(linux).node_builder.build_full_status_patch(
+        node, FreeResources(linux.compute_allocatable()), 0
+    )
     removed = {name for name, amount in patch["capacity"].items() if amount is None}
     assert removed == node["status"]["capacity"].keys() - {"cpu", "memory"}

@@ -16,7 +16,7 @@ from kube32_sim.kubelet.node import addresses
 from kube32_sim.kubelet.node_types import NodeType, load_board_types, load_machine_types
 from kube32_sim.kubelet.platforms import select_platform
 from kube32_sim.kubelet.runtime.cached_pod import CachedPod
-from kube32_sim.kubelet.state.grant import ResourceGrant
+from kube32_sim.kubelet.state.grant import FreeResources, ResourceGrant
 from kube32_sim.kubelet.state.rejection import Rejection
 from kube32_sim.options import LINUX
 from tests.integration.features.preview.helpers import create_placer, simulate_pods
@@ -53,7 +53,7 @@ async def memory_left(pods: PodCluster, node: str = "linux-0") -> int:
 
 
 def test_linux_node_has_no_board_resources_or_labels() -> None:
-    node = PLATFORM.node_builder.build_node("linux-0", MACHINE.compute_allocatable(), 0.0)
+    node = PLATFORM.node_builder.build_node("linux-0", FreeResources(MACHINE.compute_allocatable()), 0.0)
     amounts = {"cpu": "4", "memory": "16Gi", "ephemeral-storage": "100Gi", "pods": "110"}
     assert node["status"]["capacity"] == amounts
     assert node["status"]["allocatable"] == amounts | {"memory": "15Gi"}
@@ -74,7 +74,7 @@ async def test_kubelet_holds_a_running_pod_only_as_the_stored_bytes() -> None:
 
 
 def test_node_info_reports_simulated_linux() -> None:
-    info = PLATFORM.node_builder.build_node("linux-0", {}, 0.0)["status"]["nodeInfo"]
+    info = PLATFORM.node_builder.build_node("linux-0", FreeResources({}), 0.0)["status"]["nodeInfo"]
     assert (info["operatingSystem"], info["architecture"]) == ("linux", "amd64")
     assert all("kube32-sim" in info[key] for key in ("osImage", "kernelVersion", "containerRuntimeVersion"))
     assert "ESP" not in str(info)
@@ -89,7 +89,9 @@ async def test_pod_on_hand_written_node_gets_an_address_from_the_linux_range(run
         await cluster.advance("5s")
         address = ipaddress.ip_address((await cluster.client.get(PODS, "default", "web"))["status"]["podIP"])
     assert address in ipaddress.ip_network("100.64.0.0/10")
-    assert address in ipaddress.ip_network(PLATFORM.node_builder.build_node("big", {}, 0.0)["spec"]["podCIDR"])
+    assert address in ipaddress.ip_network(
+        PLATFORM.node_builder.build_node("big", FreeResources({}), 0.0)["spec"]["podCIDR"]
+    )
 
 
 async def test_hand_written_board_with_empty_runs_as_offers_its_capacity(pods: PodCluster) -> None:
@@ -118,7 +120,7 @@ def test_linux_node_rejects_board_resources(resource: str) -> None:
 
 
 def test_allocatable_does_not_depend_on_running_pods() -> None:
-    allocatable = PLATFORM.create_ledger().compute_allocatable([ResourceGrant({"memory": 100 * MI, "cpu": 2})])
+    allocatable = PLATFORM.create_ledger().compute_free([ResourceGrant({"memory": 100 * MI, "cpu": 2})]).amounts
     assert allocatable == MACHINE.compute_allocatable()
 
 
@@ -175,7 +177,7 @@ async def test_kubelet_does_not_recreate_a_deleted_node(pods: PodCluster) -> Non
 
 
 def stored_node(name: str, node_type: NodeType) -> JsonObject:
-    node = select_platform(node_type).node_builder.build_node(name, node_type.compute_allocatable(), 0.0)
+    node = select_platform(node_type).node_builder.build_node(name, FreeResources(node_type.compute_allocatable()), 0.0)
     return objects.with_metadata(node, resourceVersion="5")
 
 

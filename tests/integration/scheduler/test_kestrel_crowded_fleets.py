@@ -15,7 +15,7 @@ from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DEPLOYMENTS, EVENTS, NODES, PODS, PRIORITY_CLASSES
 from kube32_sim.cluster.engine import Engine
-from kube32_sim.kubelet.board.admission import BoardLedger
+from kube32_sim.kubelet.board.ledger import BoardLedger
 from kube32_sim.kubelet.node_types import NodeType, detect_node_type
 from kube32_sim.kubelet.state.rejection import Rejection
 from kube32_sim.options.firmware import get_firmware

@@ -26,7 +26,9 @@ async def add_board(env, name, medium):
 
 
 async def set_medium(env, name, medium):
-    await env.client.patch(NODES, "", name, {"metadata": {"annotations": {"kube32.io/storage-medium": medium}}})
+    storage = {"medium": medium, "capacity": medium and "384Ki", "free": medium and "384Ki"}
+    annotations = {f"kube32.io/storage-{key}": value for key, value in storage.items()}
+    await env.client.patch(NODES, "", name, {"metadata": {"annotations": annotations}})
 
 
 async def create_claim(env, mode="ReadWriteOnce", **spec):
@@ -126,7 +128,6 @@ async def test_a_volume_without_a_mount_needs_no_claim(env):
     assert created["spec"]["nodeName"] == "a"
 
 
-@kube32_only
 async def test_a_claim_of_the_card_class_goes_to_a_board_with_a_card(env):
     await create_claim(env, storageClassName="kube32-sd")
     assert await place_writer(env, "p") == "b"

@@ -7,8 +7,8 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.kube32.node_files import CARD_RESOURCE
-from kube32_sim.apis.kube32.peripherals import PSRAM
-from kube32_sim.kubelet.board.admission import BoardLedger, compute_board_usage
+from kube32_sim.apis.kube32.peripherals import PSRAM, RMT_CHANNELS
+from kube32_sim.kubelet.board.ledger import BoardLedger, compute_board_usage
 from kube32_sim.kubelet.node_types import KIB, get_builtin_node_types
 from kube32_sim.kubelet.platforms import select_platform
 from kube32_sim.kubelet.pods.ledger import ResourceLedger
@@ -53,7 +53,8 @@ def reject(ledger: ResourceLedger, obj: JsonObject, reason: str = "CapabilityAdm
 
 
 def units(grant: ResourceGrant) -> set[str]:
-    return {f"{resource.partition('/')[2]}{number}" for resource, number in grant.units}
+    channels = {resource.partition("/")[2] for resource in RMT_CHANNELS if grant.amounts.get(resource) == 1}
+    return channels | {f"{resource.partition('/')[2]}{number}" for resource, number in grant.units}
 
 
 @pytest.mark.parametrize(
@@ -73,7 +74,7 @@ def units(grant: ResourceGrant) -> set[str]:
 )
 def test_linear_memory_is_taken_from_shared_pool(resources: list[JsonObject], kib: int) -> None:
     ledger = board("generic")
-    free = ledger.compute_allocatable([admit(ledger, sized(*resources))])
+    free = ledger.compute_free([admit(ledger, sized(*resources))]).amounts
     assert free["memory"] == free[PSRAM] == (1540 - kib) * KIB
 
 
@@ -103,14 +104,14 @@ def test_memory_is_checked_before_claims() -> None:
         ("generic", pod_claiming("adc1-channel-0 adc"), "adc0 adc1"),
         ("generic", pod_claiming("i2c uart"), "i2c0 gpio8 gpio9 uart1 gpio17 gpio18"),
         ("generic", pod_claiming("i2c-bus-1", {"i2c-bus-1": " SDA = 4, scl=5,hz=400000,"}), "i2c1 gpio4 gpio5"),
-        ("generic", pod_claiming("rmt-rx", {"rmt-rx": "pin=7,active=high"}), "rmt-rx0 gpio7"),
+        ("generic", pod_claiming("rmt-rx", {"rmt-rx": "pin=7,active=high"}), "rmt-rx gpio7"),
         ("generic", pod_claiming(volumes=volumes("a" * 32, "a" * 32)), ""),
         ("generic", pod_claiming(initContainers=pod_claiming("gpio-19")["spec"]["containers"]), ""),
         ("generic", sized({"requests": {"cpu": "9"}, "limits": {"esp32.io/gpio-19": "1"}}), ""),
         ("generic", sized({"limits": {"esp32.io/gpio-4": "1"}}), "gpio4"),
         ("generic", sized({"limits": {"esp32.io/gpio": "1"}}, {"limits": {"esp32.io/gpio": "1"}}), "gpio1 gpio2"),
         ("cardputer", pod_claiming("gpio i2c"), "i2c0 gpio1 gpio2 gpio10"),
-        ("cardputer", pod_claiming("rmt-tx"), "rmt-tx0 gpio44"),
+        ("cardputer", pod_claiming("rmt-tx"), "rmt-tx gpio44"),
         ("cardputer", pod_claiming(CARD_RESOURCE, volumes=volumes("a")), ""),
     ],
 )
@@ -168,7 +169,7 @@ def test_peripheral_units_are_exclusive_until_released(first: str, second: str) 
 
 def test_allocatable_counts_bus_pins_but_not_infrared_led() -> None:
     ledger = board("cardputer")
-    free = ledger.compute_allocatable([admit(ledger, pod_claiming("i2c rmt-tx"))])
+    free = ledger.compute_free([admit(ledger, pod_claiming("i2c rmt-tx"))]).amounts
     assert [free[f"esp32.io/{name}"] for name in ("gpio", "i2c", "uart", "rmt-tx")] == [9, 0, 1, 3]
 
 

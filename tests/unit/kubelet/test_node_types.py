@@ -6,10 +6,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from kube32_sim.kubelet.chip import Chip
 from kube32_sim.kubelet.node import addresses
 from kube32_sim.kubelet.node.objects import build_lease, format_amounts
-from kube32_sim.kubelet.node_types import KIB, Chip, load_board_types
+from kube32_sim.kubelet.node_types import KIB, load_board_types
 from kube32_sim.kubelet.platforms import select_platform
+from kube32_sim.kubelet.state.grant import FreeResources
 from kube32_sim.options.firmware import get_firmware
 
 NAMES = sorted(load_board_types())
@@ -90,7 +92,7 @@ def test_new_board_type_gets_its_own_addresses_and_moves_no_others(monkeypatch: 
 
 
 def test_transition_time_changes_only_with_status() -> None:
-    free = C3.compute_allocatable()
+    free = FreeResources(C3.compute_allocatable())
     node = {"metadata": {}, "status": C3_BUILDER.build_heartbeat_patch(free, None, 100.0)}
     node["status"]["conditions"][0] |= {"status": "Unknown", "lastTransitionTime": "1970-01-01T00:03:00Z"}
     conditions = {c["type"]: c for c in C3_BUILDER.build_heartbeat_patch(free, node, 200.0)["conditions"]}
@@ -100,9 +102,9 @@ def test_transition_time_changes_only_with_status() -> None:
 
 
 def test_last_report_is_outdated_once_allocatable_memory_changes() -> None:
-    node = C3_BUILDER.build_node("n", {"memory": 100 * KIB}, 60.0)
-    assert C3_BUILDER.get_last_report_time(node, {"memory": 100 * KIB}) == "1970-01-01T00:01:00Z"
-    assert C3_BUILDER.get_last_report_time(node, {"memory": 99 * KIB}) == ""
+    node = C3_BUILDER.build_node("n", FreeResources({"memory": 100 * KIB}), 60.0)
+    assert C3_BUILDER.get_last_report_time(node, FreeResources({"memory": 100 * KIB})) == "1970-01-01T00:01:00Z"
+    assert C3_BUILDER.get_last_report_time(node, FreeResources({"memory": 99 * KIB})) == ""
 
 
 def test_lease_is_owned_by_its_node() -> None:

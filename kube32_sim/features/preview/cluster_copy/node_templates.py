@@ -24,7 +24,8 @@ from kube32_sim.apis.core.node_state import (
 )
 from kube32_sim.apis.core.pod.state import is_active
 from kube32_sim.apis.core.taints import REMOVAL_TAINTS
-from kube32_sim.apis.kube32.local_claims import STORAGE_MEDIUM
+from kube32_sim.apis.kube32.inventory import FREE_PERIPHERALS
+from kube32_sim.apis.kube32.local_claims import STORAGE_CAPACITY, STORAGE_FREE, STORAGE_MEDIUM
 from kube32_sim.apis.sim.annotations import BOARD_DEFINITION, RUNS_AS
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_mirror_pod, is_tied_to_node
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
@@ -33,8 +34,9 @@ from kube32_sim.features.preview.scheduling.boards import copy_nodes_without_pod
 from kube32_sim.features.preview.source.described_nodes import complete_node, index_node_types
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL
 
+_BOARD_REPORTS = (STORAGE_MEDIUM, STORAGE_CAPACITY, FREE_PERIPHERALS)
 # Kestrel counts a board's charges only if it is simulated, so a new node must keep `RUNS_AS`.
-_HARDWARE_ANNOTATIONS = (BOARD_DEFINITION, MEMORY_FREE_ANNOTATION, RUNS_AS, STORAGE_MEDIUM)
+_HARDWARE_ANNOTATIONS = (BOARD_DEFINITION, MEMORY_FREE_ANNOTATION, RUNS_AS, *_BOARD_REPORTS)
 # These taints describe the health or the life cycle of one machine, not the kind of node.
 _TRANSIENT_TAINTS = (
     "node.kubernetes.io/",
@@ -121,7 +123,7 @@ def list_node_templates(
             node["spec"]["taints"],
             node["status"].get("allocatable"),
             node["status"].get("images"),
-            get_annotations(node).get(STORAGE_MEDIUM),
+            [get_annotations(node).get(key) for key in _BOARD_REPORTS],
             [(item["spec"]["driver"], len(item["spec"].get("devices") or ())) for item in template.slices],
             [container.get("resources") for pod in template.pods for container in pod["spec"]["containers"]],
             template.size[0],
@@ -171,6 +173,8 @@ def _reset_node(node: JsonObject) -> JsonObject:
     spec = node.get("spec") or {}
     status = node.get("status") or {}
     annotations = {key: value for key, value in get_annotations(node).items() if key in _HARDWARE_ANNOTATIONS}
+    if STORAGE_CAPACITY in annotations:
+        annotations[STORAGE_FREE] = annotations[STORAGE_CAPACITY]
     taints = [taint for taint in spec.get("taints") or () if not taint["key"].startswith(_TRANSIENT_TAINTS)]
     # A real node would get another range of the same size, and only the size matters to a preview.
     cidrs = {field: spec[field] for field in ("podCIDR", "podCIDRs") if field in spec}

@@ -3,9 +3,11 @@
 from collections.abc import Collection
 
 from kube32_sim.apimachinery.group_resources import PODS
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.kube32.demand import Demand
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_driver_pod
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
-from kube32_sim.kubelet.board.firewall import read_claims
+from kube32_sim.kubelet.board.ledger import read_board_demand
 
 
 def list_pods_in_the_way(cluster: ClusterCopy, watched: Collection[str]) -> list[str]:
@@ -14,13 +16,18 @@ def list_pods_in_the_way(cluster: ClusterCopy, watched: Collection[str]) -> list
     A board does not report which pins it gave to a pod that claims them by count, so its new kubelet chooses afresh.
     """
     store = cluster.store
-    specs = (pod.get_object()["spec"] for key in watched if (pod := store.get(PODS, key)))
-    boards = sorted({spec["nodeName"] for spec in specs if read_claims(spec).named})
+    pods = (pod.get_object() for key in watched if (pod := store.get(PODS, key)))
+    boards = sorted({pod["spec"]["nodeName"] for pod in pods if _names_units(pod)})
     others = (
         pod for board in boards for pod in store.list_by_field(PODS, "spec.nodeName", board) if pod.key not in watched
     )
     return [
         pod.key
         for pod in others
-        if read_claims(pod.get_object()["spec"]).counts and not is_driver_pod(pod.get_object())
+        if (read_board_demand(pod.get_object()) or Demand()).counts and not is_driver_pod(pod.get_object())
     ]
+
+
+def _names_units(pod: JsonObject) -> bool:
+    demand = read_board_demand(pod)
+    return demand is not None and bool(demand.named or demand.inputs)

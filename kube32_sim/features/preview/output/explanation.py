@@ -29,6 +29,7 @@ def _format_explanation(explanation: Explanation, *, wide: bool) -> list[str]:
         evicts = f", evicting {abbreviate_names(victims)}" if victims else ""
         return [f"{name} fits on {explanation.placement.node}{evicts}.", *_format_headroom(explanation)]
     lines = [f"{name} does not fit: {escape_unprintable(explanation.placement.note or explanation.placement.message)}"]
+    lines += [f"  {escape_unprintable(detail)}" for detail in explanation.details]
     if not explanation.is_created:
         return [*lines, "No changes were tried, because the pod would not be created."]
     if explanation.suggestions:
@@ -88,6 +89,8 @@ def build_document(explanation: Explanation) -> JsonObject:
     status: JsonObject = {"fits": explanation.fits, "node": placement.node or None, "message": placement.message}
     if placement.note:
         status["note"] = placement.note
+    if explanation.details:
+        status["details"] = list(explanation.details)
     if placement.victims:
         status["victims"] = [victim.pod for victim in placement.victims]
     if explanation.fits:

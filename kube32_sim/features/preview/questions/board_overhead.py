@@ -14,14 +14,15 @@ from kube32_sim.apis.core.node_state import (
     reports_free_resources,
 )
 from kube32_sim.apis.core.pod.state import is_terminating
-from kube32_sim.apis.kube32.local_claims import STORAGE_MEDIUM
+from kube32_sim.apis.kube32.inventory import FREE_PERIPHERALS
 from kube32_sim.apis.kube32.memory import RUNTIME_OVERHEAD
 from kube32_sim.apiserver.admission.plugins.wasm_overhead import set_overhead
 from kube32_sim.features.preview.scheduling.boards import find_node_type, is_running
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Kind, Warnings
-from kube32_sim.kubelet.board.admission import BoardLedger
+from kube32_sim.kubelet.board.ledger import BoardLedger
 from kube32_sim.kubelet.board.platform import BoardPlatform
+from kube32_sim.kubelet.node.objects import STORAGE_ANNOTATIONS
 from kube32_sim.kubelet.node_types import KIB
 from kube32_sim.options import Firmware, KubeletRules
 
@@ -35,11 +36,18 @@ def apply_board_rules(state: ClusterState, *, strict: bool, firmware: Firmware) 
     changed = replace(state, server_options=options)
     if state.server_profile and firmware is not state.firmware:
         changed = replace(changed, pods=[_with_overhead(pod, firmware) for pod in state.pods])
-    if firmware is not state.firmware or changed.is_strict != state.is_strict:
+    if firmware is not state.firmware or changed.is_strict != state.is_strict or _lacks_reports(changed):
         changed = replace(changed, nodes=_report_again(changed))
     if firmware.has_constant_memory:
         changed = replace(changed, nodes=list(map(_mark_as_constant, changed.nodes)))
     return changed
+
+
+def _lacks_reports(state: ClusterState) -> bool:
+    """Return whether a simulated board does not list its peripherals although it should, as in a file of 4.0.0."""
+    boards = filter(reports_free_resources, filter(get_simulated_node_type, state.nodes))
+    expects_list = state.firmware.board.reports_peripherals
+    return expects_list and any(FREE_PERIPHERALS not in get_annotations(node) for node in boards)
 
 
 def _with_overhead(pod: JsonObject, firmware: Firmware) -> JsonObject:
@@ -62,11 +70,15 @@ def _report_again(state: ClusterState) -> list[JsonObject]:
         if (node_type := find_node_type(node)) and node_type.reports_free_resources:
             board = BoardPlatform(node_type, rules)
             ledger = board.create_ledger()
-            free = ledger.compute_allocatable(map(ledger.restore, running[get_name(node)]))
+            free = ledger.compute_free(ledger.restore_all(running[get_name(node)], node))
             builder = board.node_builder
-            get_annotations(node).pop(MEMORY_FREE_ANNOTATION, None)
-            if medium := builder.build_annotations({}).get(STORAGE_MEDIUM):
-                node["metadata"].setdefault("annotations", {})[STORAGE_MEDIUM] = medium
+            annotations = node["metadata"].setdefault("annotations", {})
+            for key in (MEMORY_FREE_ANNOTATION, FREE_PERIPHERALS):
+                annotations.pop(key, None)
+            annotations |= builder.build_usage_annotations(free)
+            annotations |= {
+                key: text for key, text in builder.build_annotations({}).items() if key in STORAGE_ANNOTATIONS
+            }
             node.setdefault("status", {})["capacity"] = builder.format_resources(builder.node_type.compute_capacity())
             node["status"]["allocatable"] = builder.format_resources(builder.get_reported_amounts(free, node))
             node["metadata"]["resourceVersion"] = revision

@@ -24,7 +24,7 @@ from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.results import Workload
 from kube32_sim.features.preview.scheduling.boards import copy_nodes_without_pods, find_node_type, is_running
 from kube32_sim.kestrel.models import PodSpec
-from kube32_sim.kubelet.board.admission import BoardLedger
+from kube32_sim.kubelet.board.ledger import BoardLedger
 from kube32_sim.kubelet.state.rejection import Rejection
 
 # At most this many workloads are tried in another position, because each order schedules all new pods.
@@ -268,12 +268,12 @@ def _build_ledger(cluster: ClusterCopy, node: str, *, without: Collection[str] =
     stored = cluster.store.get(NODES, node)
     if stored is None or not cluster.scheduler.cache.is_board(node):
         return None
-    if (node_type := find_node_type(stored.get_object())) is None:
+    pods = cluster.store.list_by_field(PODS, "spec.nodeName", node)
+    running = {pod.key: pod.get_object() for pod in pods if is_running(pod.get_object())}
+    if (node_type := find_node_type(stored.get_object(), running.values())) is None:
         return None
     ledger = BoardLedger(node_type.with_firmware(cluster.state.firmware), strict=cluster.is_strict)
-    for pod in cluster.store.list_by_field(PODS, "spec.nodeName", node):
-        if pod.key not in without and is_running(pod.get_object()):
-            ledger.add(ledger.restore(pod.get_object()))
+    ledger.restore_all((pod for key, pod in running.items() if key not in without), stored.get_object())
     return ledger
 
 

@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from kube32_sim.apimachinery.meta import get_revision
+from kube32_sim.apimachinery.meta import get_annotations, get_revision
 from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import (
@@ -14,6 +14,7 @@ from kube32_sim.apis.core.node_state import (
     reports_free_resources,
 )
 from kube32_sim.apis.core.pod.state import is_finished, is_pending_or_waiting
+from kube32_sim.apis.kube32.inventory import FREE_PERIPHERALS, find_reported_inventory, format_inventory
 from kube32_sim.apis.kube32.node_files import CARD_RESOURCE
 from kube32_sim.apis.kube32.peripherals import PSRAM
 from kube32_sim.features.preview.source.state import ClusterState
@@ -59,31 +60,39 @@ def copy_nodes_without_pods(
     ]
 
 
-def _copy_node_without_pods(node: JsonObject, pods: Iterable[JsonObject], revision: int, *, strict: bool) -> JsonObject:
+def _copy_node_without_pods(node: JsonObject, pods: list[JsonObject], revision: int, *, strict: bool) -> JsonObject:
     """Return a copy of a node at `revision`, with the requests of `pods` added back to its allocatable."""
-    from kube32_sim.kubelet.board.admission import compute_board_usage
+    from kube32_sim.kubelet.board.ledger import compute_board_usage
+    from kube32_sim.kubelet.takeover.wiring import release_peripherals
 
     freed = compute_board_usage(pods, find_node_type(node), strict=strict)
     before = zip(KUBE32.fitted, read_node(node).free, strict=True)
     constant = list_constant_resources(node)
     increased = {name: str(free + freed[name]) for name, free in before if freed.get(name) and name not in constant}
     status = node["status"]
-    allocatable = {**(status.get("allocatable") or status.get("capacity") or {}), **increased}
+    reported = status.get("allocatable") or status.get("capacity") or {}
+    metadata = {**node["metadata"], "resourceVersion": str(revision)}
+    inventory = release_peripherals(node, pods)
+    if inventory is not None and inventory != find_reported_inventory(node):
+        metadata["annotations"] = {**get_annotations(node), FREE_PERIPHERALS: format_inventory(inventory)}
+        increased |= {name: str(count) for name, count in inventory.count_units().items() if name in reported}
+    allocatable = {**reported, **increased}
     for name, amount in increased.items():
         if (alias := name.replace("esp32.io/", "esp.io/")) in allocatable:
             allocatable[alias] = amount
-    metadata = {**node["metadata"], "resourceVersion": str(revision)}
     return {**node, "metadata": metadata, "status": {**status, "allocatable": allocatable}}
 
 
-def find_node_type(node: JsonObject) -> NodeType | None:
+def find_node_type(node: JsonObject, running: Iterable[JsonObject] = ()) -> NodeType | None:
     """Return a node's type, or None if it is unknown.
 
     For a real board, the memory, PSRAM and SD card sizes come from the node's status instead of the type's defaults.
+    So does its wiring, if it lists that. Its `running` pods show what else it has.
     """
     if not get_node_type_name(node):
         return None
     from kube32_sim.kubelet.node_types import detect_node_type
+    from kube32_sim.kubelet.takeover.wiring import add_unnamed_pins, derive_wiring
 
     node_type = detect_node_type(node)
     status = node.get("status") or {}
@@ -98,4 +107,6 @@ def find_node_type(node: JsonObject) -> NodeType | None:
     memory, psram, card = (parse_amount(sizes.get(name)) for name in ("memory", PSRAM, CARD_RESOURCE))
     if is_released or memory != node_type.memory:
         node_type = replace(node_type, memory=memory, reserved=0, control_plane_reserved=0)
+    if wiring := derive_wiring(node, running):
+        node_type = replace(node_type, imported_inventory=add_unnamed_pins(wiring, node))
     return replace(node_type, chip=replace(chip, psram=psram, sd=card, shared_pool=memory == psram))

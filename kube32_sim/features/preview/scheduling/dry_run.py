@@ -145,20 +145,21 @@ class DryRunScheduler:
     def _get_ledger(self, node: str) -> ResourceLedger | None:
         """Return a node's ledger, which starts with its existing pods, or None if the node admits every pod."""
         if node in self.kubelet_nodes and node not in self._ledgers:
-            from kube32_sim.kubelet.board.admission import get_grant_restore_sort_key
+            from kube32_sim.kubelet.board.ledger import BoardLedger
             from kube32_sim.kubelet.platforms import select_platform
 
-            node_type = find_node_type(self.kubelet_nodes[node])
-            self._ledgers[node] = select_platform(node_type, self.rules).create_ledger() if node_type else None
             pods = self.existing_pods.get(node, ())
-            for pod in sorted(pods, key=lambda pod: (not is_running(pod.obj), get_grant_restore_sort_key(pod.obj))):
+            node_type = find_node_type(self.kubelet_nodes[node], (pod.obj for pod in pods if is_running(pod.obj)))
+            self._ledgers[node] = select_platform(node_type, self.rules).create_ledger() if node_type else None
+            get_sort_key = BoardLedger.get_restore_sort_key
+            for pod in sorted(pods, key=lambda pod: (not is_running(pod.obj), get_sort_key(pod.obj))):
                 self._grant(pod)
         return self._ledgers.get(node)
 
     def _grant(self, pod: BoundPod) -> None:
         if ledger := self._get_ledger(pod.node):
             node = self.kubelet_nodes[pod.node]
-            result = ledger.restore(pod.obj) if is_running(pod.obj) else ledger.check(pod.obj, node)
+            result = ledger.restore(pod.obj, node) if is_running(pod.obj) else ledger.check(pod.obj, node)
             # A result other than a tuple is a rejection, and a pod that its kubelet rejects uses no resources.
             if isinstance(result, tuple):
                 self._grants[pod.entry] = result

@@ -74,9 +74,10 @@ def complete_node(
     has_run = "uid" in node["metadata"] and find_condition(node, "Ready") and (has_pods or not is_node_ready(node))
     if node_type is None or has_run or get_node_fault(node).silences_node:
         return node
-    builder = select_platform(node_type, KubeletRules(firmware=firmware)).node_builder
+    platform = select_platform(node_type, KubeletRules(firmware=firmware))
+    builder = platform.node_builder
     node = apply_merge_patch(node, builder.build_identity_patch(node))
-    free = builder.node_type.compute_allocatable()
+    free = platform.create_ledger().compute_free()
     node["metadata"]["annotations"] |= builder.build_usage_annotations(free)
     report = {"status": builder.build_full_status_patch(node, free, EPOCH)}
     return apply_strategic_merge_patch(node, report, NODE.schema or "")

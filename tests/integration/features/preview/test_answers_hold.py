@@ -21,7 +21,7 @@ from tests.integration.features.preview.acting.questions import (
 from tests.integration.features.preview.acting.scenarios import (
     CONTROL_PLANE,
     HOSTNAME,
-    RELEASE_0_2,
+    RELEASES_0_2,
     SETUPS,
     WASM_IMAGE,
     ZONE,
@@ -40,7 +40,7 @@ MACHINE = build_node("n0", "linux")
 
 @pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(1, 4))])
 @pytest.mark.parametrize(
-    "scheduler", [pytest.param(name, marks=pytest.mark.slow if name == RELEASE_0_2 else ()) for name in SETUPS]
+    "scheduler", [pytest.param(name, marks=pytest.mark.slow if name in RELEASES_0_2 else ()) for name in SETUPS]
 )
 @pytest.mark.parametrize(
     "question",

@@ -22,6 +22,8 @@ def board(name, version="0.2.0", *, labels=None, memory="1400Ki", **spec):
         "kube32.io/firmware-version": version,
         "kube32.io/memory-free": memory,
         "kube32.io/storage-medium": "flash",
+        "kube32.io/storage-capacity": "384Ki",
+        "kube32.io/storage-free": "384Ki",
     }
     metadata = {"annotations": annotations, "labels": {HOSTNAME: name, "kube32.io/board": "generic", **(labels or {})}}
     amounts = {"cpu": "1500m", "memory": memory, "pods": "64"}

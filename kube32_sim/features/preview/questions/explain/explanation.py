@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 from itertools import islice
 
-from kube32_sim.apimachinery.group_resources import PODS
+from kube32_sim.apimachinery.group_resources import NODES, PODS
 from kube32_sim.apimachinery.meta import get_controller_of, get_namespaced_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_ready, is_terminating
@@ -48,6 +48,7 @@ from kube32_sim.features.preview.scheduling.dry_run import DryRunScheduler
 from kube32_sim.features.preview.scheduling.profiles import create_dry_run
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Kind
+from kube32_sim.features.why.hardware import HardwareExplainer
 
 # An explanation makes at most this many suggestions of each of these kinds: uncordoning a node, making a node Ready and
 # deleting a pod.
@@ -76,6 +77,7 @@ class Explanation:
         pair: Two changes that work together, if no single change does.
         limits: The headroom of each request, tightest first, if the pod fits.
         is_created: The pod exists in the copy, or did until it was preempted. Changes are tried only then.
+        details: Which pins or how much storage the pod lacks, and who has them.
     """
 
     placement: Placement
@@ -84,6 +86,7 @@ class Explanation:
     pair: Suggestion | None = None
     limits: tuple[RequestHeadroom, ...] = ()
     is_created: bool = True
+    details: Sequence[str] = ()
 
     @property
     def fits(self) -> bool:
@@ -121,6 +124,7 @@ async def explain_placement(
         return Explanation(
             placement, cluster.profile.scheduler, limits=tuple(iter_headroom(scheduler, pod, placement.node))
         )
+    details = _describe_hardware(cluster, current)
     # A user makes a change before applying the file, so the trials need a copy that does not have the file yet.
     async with reopen_copy(cluster, manifests) if manifests else nullcontext(cluster) as copy:
         trials = SuggestionTrials(
@@ -133,7 +137,18 @@ async def explain_placement(
         pair = None if suggestions else await search.find_pair()
     if trials.lost_race and not any(change.new_node for item in suggestions for change in item.changes):
         cluster.warnings.add(Kind.RACE, f"{candidate.key} on a new node", race=trials.lost_race)
-    return Explanation(placement, cluster.profile.scheduler, suggestions=suggestions, pair=pair)
+    return Explanation(placement, cluster.profile.scheduler, suggestions=suggestions, pair=pair, details=details)
+
+
+def _describe_hardware(cluster: ClusterCopy, pod: JsonObject) -> list[str]:
+    cache = cluster.scheduler.cache
+    info = cache.waiting.get(get_namespaced_name(pod))
+    if info is None or cache.model.read_hardware is None:
+        return []
+    explainer = HardwareExplainer(
+        cache, lambda name: stored.get_object() if (stored := cluster.store.get(NODES, name)) else None
+    )
+    return explainer.explain(info, cluster.scheduler.explain_by_node(pod))
 
 
 def audit_pending_pod(cluster: ClusterCopy, placement: Placement) -> None:

@@ -183,14 +183,14 @@ def propose_node_additions(
     known = (*map(detect_node_type, state.nodes), *state.board_types)
     node_types |= {board.name: replace(board, control_plane=False) for board in known if board and board.definition}
     zones = sorted({get_labels(node).get(ZONE_LABEL, "") for node in state.nodes} - {""})[:_MAX_ZONES]
-    builders = {kind: select_platform(item, scheduler.rules).node_builder for kind, item in node_types.items()}
+    platforms = {kind: select_platform(item, scheduler.rules) for kind, item in node_types.items()}
     built = {
         kind: NodeTemplate(
-            builder.build_node(
-                _generate_unique_name(f"{kind}-new", taken), builder.node_type.compute_allocatable(), 0.0
+            platform.node_builder.build_node(
+                _generate_unique_name(f"{kind}-new", taken), platform.create_ledger().compute_free(), 0.0
             )
         )
-        for kind, builder in builders.items()
+        for kind, platform in platforms.items()
     }
     for kind, template in sorted(built.items(), key=lambda item: item[1].size):
         for zone in zones or [""]:

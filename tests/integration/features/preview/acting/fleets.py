@@ -10,12 +10,14 @@ from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.types import JsonObject
 from tests.integration.features.preview.acting.scenarios import (
     CONTROL_PLANE,
+    HARDWARE,
     HOSTNAME,
-    RELEASE_0_2,
+    RELEASES_0_2,
     RUNS_AS,
     WASM_IMAGE,
     ZONE,
     Scenario,
+    add_hardware,
     build_node,
     build_workload,
     count_replicas,
@@ -35,8 +37,8 @@ def generate_fleet(rng: random.Random, scheduler: str) -> Scenario:
     has_boards = scheduler != "kubernetes"
     options = rng.choice(({}, {"strict": True})) if scheduler == "kube32" else {"profile": scheduler}
     boards, scale = BOARDS, 1
-    if scheduler == RELEASE_0_2:
-        options, boards, scale = {"firmware": "0.2"}, LARGE_BOARDS, 15
+    if scheduler in RELEASES_0_2:
+        options, boards, scale = {"firmware": "0.2"}, LARGE_BOARDS, 1 if scheduler == HARDWARE else 15
     types = rng.sample(boards if has_boards else MACHINES, rng.randint(2, 3))
     zones = "abcd"[: rng.randint(2, 4)]
     nodes = []
@@ -59,7 +61,10 @@ def generate_fleet(rng: random.Random, scheduler: str) -> Scenario:
             terms = [{"topologyKey": HOSTNAME, "labelSelector": {"matchLabels": {"app": name}}}]
             spec["affinity"] = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": terms}}
         memory = f"{scale * rng.choice((40, 60, 80, 100, 140))}{unit}"
-        return build_workload("Deployment", name, memory, rng.randint(2, 5), image, **spec)
+        workload = build_workload("Deployment", name, memory, rng.randint(2, 5), image, **spec)
+        if scheduler == HARDWARE:
+            add_hardware(rng, workload)
+        return workload
 
     existing = [build_workload("DaemonSet", "agent", f"16{unit}", image=image)] if rng.random() < 0.3 else []
     existing += [generate_workload("old0")] if rng.random() < 0.5 else []

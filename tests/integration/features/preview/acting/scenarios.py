@@ -18,6 +18,9 @@ RUNS_AS = "sim.kube32.io/runs-as"
 SETTLE_SECONDS = 90
 WASM_IMAGE = "wasm://embedded/echo"  # A strict board runs only modules.
 RELEASE_0_2 = "kube32-0.2"
+HARDWARE = "kube32-0.2-hardware"  # The same release, with pods that compete for pins and flash instead of memory
+RELEASES_0_2 = (RELEASE_0_2, HARDWARE)
+WIRED_BOARDS = ("generic", "generic", "s31-coreboard", "atoms3r-cam")
 # The options of a cluster and its types of node, by scheduler.
 SETUPS: dict[str, list[tuple[dict[str, Any], tuple[str, ...]]]] = {
     "kube32": [
@@ -32,6 +35,11 @@ SETUPS: dict[str, list[tuple[dict[str, Any], tuple[str, ...]]]] = {
     ],
     "kubernetes": [({"profile": "kubernetes"}, ("linux",))],
     RELEASE_0_2: [({"firmware": "0.2"}, ("generic",)), ({"firmware": "0.2", "strict": True}, ("generic",))],
+    HARDWARE: [
+        ({"firmware": "0.2"}, WIRED_BOARDS),
+        ({"firmware": "0.2", "strict": True}, WIRED_BOARDS),
+        ({"firmware": "0.2", "profile": "kestrel"}, WIRED_BOARDS),
+    ],
 }
 TAINT = {"key": "battery", "effect": "NoSchedule"}
 
@@ -144,6 +152,29 @@ def _add_needs_of_release_0_2(rng: random.Random, workload: JsonObject) -> None:
         container["volumeMounts"] = [{"name": "data", "mountPath": "/data"}]
 
 
+def add_hardware(rng: random.Random, workload: JsonObject) -> None:
+    """Give most workloads a peripheral, and each StatefulSet claims of which a small flash holds three at most."""
+    spec = get_pod_spec(workload)
+    container = spec["containers"][0]
+    name, amount = rng.choice(
+        [
+            *((name, 1) for name in ("gpio-2", "gpio-8", "gpio-20", "gpio-input-0", "adc1-channel-1")),
+            *((name, 1) for name in ("i2c-bus-0", "uart-1", "i2c")),
+            *(("gpio", 4), ("gpio", 12), ("adc", 3), (None, 0), (None, 0)),
+        ]
+    )
+    if name is not None:
+        container["resources"]["requests"][f"esp32.io/{name}"] = str(amount)
+    elif rng.random() < 0.5:
+        annotations = workload["spec"].get("template", workload)["metadata"].setdefault("annotations", {})
+        annotations["kube32.io/i2c-device"] = f"bus=0,addr={rng.choice(('0x76', '0x77'))}"
+    if workload["kind"] == "StatefulSet":
+        size = rng.choice(("128Ki", "200Ki", "384Ki", "2Mi"))
+        claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": size}}}
+        workload["spec"]["volumeClaimTemplates"] = [{"metadata": {"name": "data"}, "spec": claim}]
+        container["volumeMounts"] = [{"name": "data", "mountPath": "/data"}]
+
+
 def generate_scenario(
     rng: random.Random, scheduler: str, *, spare_nodes: int = 0, limit_chance: float = 0.1
 ) -> Scenario:
@@ -157,17 +188,23 @@ def generate_scenario(
 
     def format_share(percent: int) -> str:
         """Return about that much of a node's memory."""
+        if scheduler == HARDWARE:
+            return f"{4 * percent}Ki"
         if node_types == ("generic",):
             return f"{14 * percent}Ki"
         return f"{160 * percent}Mi" if node_types == ("linux",) else f"{2 * percent}Ki"
 
     def generate_workload(name: str) -> JsonObject:
         kind = rng.choice(("Pod", "Pod", "Deployment", "Deployment", "Deployment", "Job", "DaemonSet"))
-        if scheduler == RELEASE_0_2 and kind == "Deployment" and rng.random() < 0.25:
+        if (
+            scheduler in RELEASES_0_2
+            and kind == "Deployment"
+            and rng.random() < (0.5 if scheduler == HARDWARE else 0.25)
+        ):
             kind = "StatefulSet"
         share = rng.choice((8, 15, 25) if kind == "DaemonSet" else (10, 20, 30, 45, 60, 80))
         spec: JsonObject = {}
-        if scheduler not in ("kube32", RELEASE_0_2) and rng.random() < 0.25:
+        if scheduler not in ("kube32", *RELEASES_0_2) and rng.random() < 0.25:
             spec["priorityClassName"] = "urgent"
         if rng.random() < 0.12:
             spec["nodeSelector"] = rng.choice(({HOSTNAME: "n0"}, {ZONE: "a"}))
@@ -181,6 +218,8 @@ def generate_scenario(
             }
         if scheduler == RELEASE_0_2:
             _add_needs_of_release_0_2(rng, workload)
+        elif scheduler == HARDWARE:
+            add_hardware(rng, workload)
         return workload
 
     existing = [generate_workload(f"old{number}") for number in range(rng.randint(0, 4 - spare_nodes))]
