@@ -378,6 +378,19 @@ def enable_leniency(table: ResourceTable, *, strict: bool = False) -> None:
         table.replace(resource_type)
 
 
+def enable_canaries(table: ResourceTable) -> None:
+    """Give FirmwareRollouts the write rules of a firmware that can pause them and select their nodes."""
+    table.replace(_get_canary_rollout_type())
+
+
+@cache
+def _get_canary_rollout_type() -> ResourceType:
+    from kube32_sim.apis.kube32.canaries import CanaryRolloutStrategy
+
+    (rollouts,) = (entry for entry in _get_builtin_resource_types() if entry.kind == "FirmwareRollout")
+    return replace(rollouts, strategy=CanaryRolloutStrategy())
+
+
 @cache
 def _get_lenient_resource_types(*, strict: bool) -> tuple[ResourceType, ...]:
     strategies = STRICT_STRATEGIES if strict else KUBE32_STRATEGIES

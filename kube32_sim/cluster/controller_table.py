@@ -146,10 +146,12 @@ def _create_device_discovery(context: ControllerContext) -> Controller:
 
 
 def _create_firmware_rollout(context: ControllerContext) -> Controller:
+    from kube32_controllers.kube32.canary_rollout import CanaryRolloutController
     from kube32_controllers.kube32.firmware_rollout import FirmwareRolloutController
 
-    refuses_second = get_firmware(context.options.firmware).api.refuses_second_rollout
-    return FirmwareRolloutController(only_first=context.options.strict and not refuses_second)
+    if get_firmware(context.options.firmware).api.has_canaries:
+        return CanaryRolloutController()
+    return FirmwareRolloutController(only_first=context.options.strict)
 
 
 def _create_garbage_collector(context: ControllerContext) -> Controller:

@@ -10,7 +10,7 @@ from kube32_controllers.kube32.scheduler import BoardScheduler, build_creation_e
 from kube32_sim.apimachinery.authorization import Authorizer
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.metrics import ClusterMetrics
-from kube32_sim.apis.builtin import enable_leniency, remove_kube32_types
+from kube32_sim.apis.builtin import enable_canaries, enable_leniency, remove_kube32_types
 from kube32_sim.apiserver.admission.webhook.configuration import WebhookStandIn
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.apiserver.registry.kinds.pods import PodBindingHook
@@ -55,6 +55,8 @@ def build_in_process_api(
         remove_kube32_types(state.table)
     if profile.api.lenient:
         enable_leniency(state.table, strict=profile.api.strict)
+    if profile.api.kube32_group and profile.firmware.api.has_canaries:
+        enable_canaries(state.table)
     broadcaster = WatchBroadcaster(store, state.clock)
     http_broadcaster = broadcaster
     if store.defers_durability:  # HTTP clients must not see a write that can still be rolled back.

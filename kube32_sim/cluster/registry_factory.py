@@ -40,7 +40,7 @@ from kube32_sim.features.boards.load_balancer_warning import LoadBalancerWarning
 from kube32_sim.features.boards.module_warnings import ModuleCheck
 from kube32_sim.features.boards.node_type_hook import NodeTypeHook
 from kube32_sim.features.boards.pod_warnings import PodWarningHook
-from kube32_sim.features.boards.rollout_warning import RolloutWarningHook
+from kube32_sim.features.boards.rollout_warning import CanaryWarningHook, RolloutWarningHook
 from kube32_sim.features.boards.workload_counts import GenerationHook, WorkloadCountHook
 from kube32_sim.features.strict.bare_responses import HiddenFieldHook
 from kube32_sim.features.strict.dependents import DependentsHook
@@ -254,6 +254,8 @@ def _build_firmware_hooks(profile: Profile, store: Store) -> list[KindHook]:
         hooks += (OwnedReplicaSetHook(), RefusedFieldHook(profile.firmware))
     if profile.firmware.scheduling.binds_local_claims:
         hooks.append(HardwareReportHook())
+    if not board_api.has_canaries:
+        hooks.append(CanaryWarningHook())
     if board_api.refuses_second_rollout:
         hooks.append(SecondRolloutHook(store))
     elif not profile.api.strict:

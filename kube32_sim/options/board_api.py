@@ -23,6 +23,7 @@ class BoardApi:
         reads_unquoted_quantities: A quantity can be a number.
         refuses_unsupported_fields: Many fields that it cannot honor get a 422, instead of being ignored.
         refuses_second_rollout: A new FirmwareRollout gets a conflict while another is in progress, and not later.
+        has_canaries: A FirmwareRollout can be paused and can select nodes. It keeps the nodes that it began with.
         guards_kubelet_requests: A kubelet can name its node in a request, and can ask for a smaller response.
         has_bare_responses: It adds no blank `spec` or `status`, and answers a completed deletion with a Status. Older
             versions are similar, but `--strict` does not imitate that for them.
@@ -46,6 +47,7 @@ class BoardApi:
     reads_unquoted_quantities: bool = False
     refuses_unsupported_fields: bool = False
     refuses_second_rollout: bool = False
+    has_canaries: bool = False
     guards_kubelet_requests: bool = False
     has_bare_responses: bool = False
     omits_portless_pods: bool = False
@@ -69,6 +71,7 @@ RELEASE_0_2_API = BoardApi(
     reads_unquoted_quantities=True,
     refuses_unsupported_fields=True,
     refuses_second_rollout=True,
+    has_canaries=True,
     guards_kubelet_requests=True,
     has_bare_responses=True,
     omits_portless_pods=True,

@@ -164,7 +164,7 @@ declare namespace Kube {
 
   interface FirmwareRollout extends Item {
     kind: "FirmwareRollout";
-    spec?: { sha256?: string };
+    spec?: { sha256?: string; nodeSelector?: Record<string, string> };
     status?: {
       conditions?: Condition[];
       phase?: string;

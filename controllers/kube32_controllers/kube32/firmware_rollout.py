@@ -11,6 +11,7 @@ from kube32_sim.apis import kube32
 from kube32_sim.apis.core.node_state import CONTROL_PLANE_LABEL
 from kube32_sim.apis.kube32.strategy import (
     DISPLACEMENT_SUFFIX,
+    TIMEOUT_CLAUSE,
     get_rollout_digest,
     is_rollout_active,
     is_rollout_displaced,
@@ -48,7 +49,7 @@ class FirmwareRolloutController(Controller):
             `src/controller/firmware_rollout_controller.cpp` of kube32.
     """
 
-    watches = (FIRMWARE_ROLLOUTS, NODES)
+    watches: tuple[Resource, ...] = (FIRMWARE_ROLLOUTS, NODES)
 
     def __init__(self, *, only_first: bool = False) -> None:
         self._only_first = only_first
@@ -88,7 +89,7 @@ class FirmwareRolloutController(Controller):
         abandoned -= set(map(get_rollout_digest, active[:1]))
         stale = [node.name for node in nodes if node.summarize(_summarize_node).pending in abandoned]
         if stale:  # Keep the old digests until these patches have succeeded.
-            releases = tuple(_build_firmware_target_patch(name, None) for name in stale)
+            releases = tuple(build_target_patch(name, None) for name in stale)
             return ReconcileResult(releases, requeue_at=now)
         self._digests = digests
         if not active:
@@ -99,14 +100,26 @@ class FirmwareRolloutController(Controller):
             actions += _build_completion_actions(
                 other, "Failed", f"FirmwareRollout {get_name(rollout)} is already in progress"
             )
-        if "phase" not in rollout["status"]:
-            actions.append(
-                _build_event(rollout, "Started", f"Updating {len(nodes)} node(s) to {get_rollout_digest(rollout)[:12]}")
-            )
         result = self._advance(rollout, nodes, lister, now)
         return replace(result, actions=(*actions, *result.actions))
 
     def _advance(
+        self, rollout: JsonObject, nodes: Sequence[StoredObject], lister: Lister, now: float
+    ) -> ReconcileResult:
+        """Take the next step of the active rollout. `nodes` are in the order of their updates."""
+        result = self._update_next_node(rollout, nodes, lister, now)
+        if "phase" in rollout["status"]:
+            return result
+        message = f"Updating {len(nodes)} node(s) to {get_rollout_digest(rollout)[:12]}"
+        return replace(result, actions=(build_rollout_event(rollout, "Started", message), *result.actions))
+
+    def _time_update(self, rollout: JsonObject, node: str, now: float) -> float:
+        """Return when the update of a node began, which is now unless it is already the current one."""
+        attempt = rollout["metadata"]["uid"], node
+        self._started_at = {attempt: self._started_at.get(attempt, now)}
+        return self._started_at[attempt]
+
+    def _update_next_node(
         self, rollout: JsonObject, nodes: Sequence[StoredObject], lister: Lister, now: float
     ) -> ReconcileResult:
         digest = get_rollout_digest(rollout)
@@ -126,30 +139,23 @@ class FirmwareRolloutController(Controller):
         name = get_name(node)
         annotations = get_annotations(node)
         timeout = rollout["spec"]["nodeTimeoutSeconds"]
-        attempt = rollout["metadata"]["uid"], name
-        self._started_at = {attempt: self._started_at.get(attempt, now)}
-        deadline = self._started_at[attempt] + timeout
+        deadline = self._time_update(rollout, name, now) + timeout
         failed = annotations.get(kube32.FIRMWARE_FAILED) == digest
         problem = ""
         if failed and name == current:
-            problem = f"node {name} failed to update{_describe_update(node)}"
+            problem = f"node {name} failed to update{describe_update(node)}"
         elif now >= deadline:
-            problem = f"node {name} did not confirm the image within {timeout}s{_describe_update(node)}"
+            problem = f"node {name} {TIMEOUT_CLAUSE} {timeout}s{describe_update(node)}"
         elif not staged and annotations.get(kube32.FIRMWARE_SHA256) != digest:
             problem = f"image {digest[:12]} is not staged; upload it and create the rollout again"
         if problem:
             return ReconcileResult(_build_completion_actions(rollout, "Failed", problem, **status))
         actions: tuple[Action, ...] = ()
         if failed:  # The failure is from an earlier rollout. The node clears it when its target is removed.
-            actions = (_build_firmware_target_patch(name, None),)
+            actions = (build_target_patch(name, None),)
         elif annotations.get(kube32.FIRMWARE_TARGET) != digest:
-            reference = build_object_reference("v1", "Node", node)
-            text = f"Updating the firmware to image {digest[:12]}"
-            actions = (
-                _build_firmware_target_patch(name, digest),
-                Emit(reference, "Normal", "FirmwareUpdateStarted", text, COMPONENT),
-            )
-        status |= {"node": "" if failed else name, "message": f"updating node {name}{_describe_update(node)}"}
+            actions = plan_assignment(node, digest)
+        status |= {"node": "" if failed else name, "message": f"updating node {name}{describe_update(node)}"}
         progress = build_status_patch(FIRMWARE_ROLLOUTS, rollout, phase="Progressing", **status)
         return ReconcileResult((progress, *actions), deadline)
 
@@ -162,11 +168,20 @@ def _summarize_node(node: JsonObject) -> _NodeFirmware:
     return _NodeFirmware(confirmed=running if is_confirmed else None, pending=None if target == running else target)
 
 
-def _build_firmware_target_patch(node: str, digest: str | None) -> Patch:
+def plan_assignment(node: JsonObject, digest: str) -> tuple[Action, ...]:
+    """Return the actions that tell a node to install an image."""
+    reference = build_object_reference("v1", "Node", node)
+    text = f"Updating the firmware to image {digest[:12]}"
+    return build_target_patch(get_name(node), digest), Emit(
+        reference, "Normal", "FirmwareUpdateStarted", text, COMPONENT
+    )
+
+
+def build_target_patch(node: str, digest: str | None) -> Patch:
     return Patch(NODES, "", node, {"metadata": {"annotations": {kube32.FIRMWARE_TARGET: digest}}})
 
 
-def _describe_update(node: JsonObject) -> str:
+def describe_update(node: JsonObject) -> str:
     """Return ": <message>" for the node's firmware condition, or "" if it is absent or UpToDate."""
     conditions = (item for item in get_conditions(node) if item["type"] == kube32.FIRMWARE_CONDITION)
     return "".join(f": {item.get('message', '')}" for item in conditions if item.get("reason") != "UpToDate")
@@ -174,7 +189,7 @@ def _describe_update(node: JsonObject) -> str:
 
 def _build_completion_actions(rollout: JsonObject, phase: str, message: str, **status: object) -> tuple[Action, ...]:
     patch = build_status_patch(FIRMWARE_ROLLOUTS, rollout, phase=phase, message=message, **status)
-    return patch, _build_event(rollout, phase, message)
+    return patch, build_rollout_event(rollout, phase, message)
 
 
 def _rank_by_age(rollout: JsonObject) -> tuple[str, bool, bool, int]:
@@ -196,7 +211,7 @@ def _build_displacement_patch(rollout: JsonObject, first: str) -> Patch:
     )
 
 
-def _build_event(rollout: JsonObject, outcome: str, message: str) -> Emit:
+def build_rollout_event(rollout: JsonObject, outcome: str, message: str) -> Emit:
     reference = build_object_reference(kube32.API_VERSION, "FirmwareRollout", rollout)
     kind = "Warning" if outcome == "Failed" else "Normal"
     return Emit(reference, kind, f"FirmwareRollout{outcome}", message, COMPONENT)

@@ -7,6 +7,7 @@ from kube32_sim.apis.sim.schema_helpers import (
     META,
     build_kind_schema,
     build_list_schema,
+    describe_boolean,
     describe_integer,
     describe_object,
     describe_ref,
@@ -138,15 +139,22 @@ def _build_rollout_schemas() -> dict[str, JsonObject]:
     spec = {
         "sha256": describe_string("Hex digest of the staged firmware image. Required."),
         "nodeTimeoutSeconds": describe_integer("Time limit for updating one node, in seconds. Defaults to 900."),
+        "paused": describe_boolean("Let the current node finish, and start no other. Needs firmware 0.2."),
+        "nodeSelector": _build_map_schema(
+            "The labels of the nodes to update. By default, all nodes are updated. Needs firmware 0.2.",
+            {"type": "string"},
+        ),
     }
     status = {
-        "phase": describe_string("The current phase: Progressing, Complete or Failed."),
+        "phase": describe_string("The current phase: Progressing, Paused, Blocked, Complete or Failed."),
         "version": describe_string("The firmware version of the staged image."),
-        "node": describe_string("The node that is being updated, or that failed."),
+        "node": describe_string("The node that is being updated, that is waited for, or that failed."),
         "updatedNodes": describe_integer("Number of nodes that have confirmed the image."),
         "totalNodes": describe_integer("Total number of nodes in the rollout."),
+        "targets": _build_map_schema("The UID of each node in the rollout, by name.", {"type": "string"}),
+        "observedGeneration": describe_integer("The generation of the spec that this status is about."),
         "message": describe_string("Details about the phase."),
     }
     return _build_kind_schemas(
-        "FirmwareRollout", "An update of all nodes, one at a time, to the staged firmware.", spec, status
+        "FirmwareRollout", "An update of nodes, one at a time, to the staged firmware.", spec, status
     )

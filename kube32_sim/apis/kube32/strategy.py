@@ -19,6 +19,7 @@ from kube32_sim.apis.kube32 import GROUP, is_sha256
 from kube32_sim.apis.validation import validate_non_negative, validate_optional_enum
 
 DISPLACEMENT_SUFFIX = ", and only that one is acted on"
+TIMEOUT_CLAUSE = "did not confirm the image within"
 
 
 class DeviceDriver(NamedTuple):
@@ -188,6 +189,11 @@ def is_rollout_displaced(rollout: JsonObject) -> bool:
     """Return whether a rollout has failed because an older one exists. Its status has no field for the reason."""
     message: str = rollout.get("status", {}).get("message", "")
     return message.endswith(DISPLACEMENT_SUFFIX)
+
+
+def is_rollout_timed_out(rollout: JsonObject) -> bool:
+    """Return whether a rollout has given up waiting for a node. Its status has no field for the reason."""
+    return TIMEOUT_CLAUSE in rollout.get("status", {}).get("message", "")
 
 
 STRATEGIES: dict[tuple[str, str], Strategy] = {

@@ -233,6 +233,7 @@ function rolloutFacts({ spec = {}, status = {} }) {
     ["Phase", status.phase],
     ["Version", status.version],
     ["Image", spec.sha256],
+    ["Selector", Object.entries(spec.nodeSelector ?? {}).map(([key, value]) => `${key}=${value}`).join(", ")],
     ["Updated", status.totalNodes ? `${status.updatedNodes ?? 0} of ${status.totalNodes} boards` : ""],
     ["Node", nodeLink(status.node)],
   ];

@@ -1,8 +1,9 @@
-"""Warn about a second FirmwareRollout, which works here but not on real boards."""
+"""Warn about the FirmwareRollouts that boards before firmware 0.2 do not treat as their author expects."""
 
 from kube32_sim.apimachinery.group_resources import FIRMWARE_ROLLOUTS
 from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.output.terminal import format_noun_and_names
+from kube32_sim.apis.kube32.canaries import CANARY_FIELDS
 from kube32_sim.apiserver.registry.write import KindHook, Write
 from kube32_sim.storage.interface import Store
 
@@ -23,3 +24,19 @@ class RolloutWarningHook(KindHook):
             "kube32 acts only on the oldest FirmwareRollout, even a finished one, so real boards would mark this one "
             f"Failed; delete {format_noun_and_names('rollout', existing)} before you create another"
         )
+
+
+class CanaryWarningHook(KindHook):
+    """Hook that warns when a write pauses a FirmwareRollout or selects its nodes."""
+
+    resources = (FIRMWARE_ROLLOUTS,)
+
+    async def commit(self, write: Write) -> None:
+        spec = write.obj["spec"]
+        old = write.old["spec"] if write.old else {}
+        write.warnings += [
+            f"spec.{name}: boards with this firmware ignore it, so all nodes are updated without a pause; "
+            "for canaries, use --firmware 0.2"
+            for name in CANARY_FIELDS
+            if spec.get(name) and spec[name] != old.get(name)
+        ]

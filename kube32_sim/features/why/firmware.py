@@ -6,7 +6,7 @@ from kube32_sim.apimachinery.output.terminal import pluralize
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import kube32
 from kube32_sim.apis.core.node_state import is_node_ready
-from kube32_sim.apis.kube32.strategy import get_rollout_digest, is_rollout_displaced
+from kube32_sim.apis.kube32.strategy import get_rollout_digest, is_rollout_displaced, is_rollout_timed_out
 from kube32_sim.apis.sim.annotations import FAULT, get_node_fault
 
 KIND = "FirmwareRollout"
@@ -59,6 +59,22 @@ def describe_wait(rollout: JsonObject, node: JsonObject) -> list[str]:
     return lines
 
 
+def has_told_node(rollout: JsonObject, node: JsonObject) -> bool:
+    """Return whether a rollout has got as far as the update of the node that its status names."""
+    status = rollout.get("status") or {}
+    if status.get("phase") == "Blocked":
+        return False
+    annotations = get_annotations(node)
+    digests = map(annotations.get, (kube32.FIRMWARE_TARGET, kube32.FIRMWARE_SHA256, kube32.FIRMWARE_FAILED))
+    # A rollout with targets can fail at a node before its turn, and withdraws its instruction after a timeout.
+    return "targets" not in status or get_rollout_digest(rollout) in digests or is_rollout_timed_out(rollout)
+
+
+def is_held(rollout: JsonObject) -> bool:
+    """Return whether a rollout is paused or blocked."""
+    return (rollout.get("status") or {}).get("phase") in ("Paused", "Blocked")
+
+
 def has_failed(rollout: JsonObject) -> bool:
     return (rollout.get("status") or {}).get("phase") == "Failed"
 
@@ -67,13 +83,18 @@ def find_hint(rollout: JsonObject, node: JsonObject | None, commands: Commands) 
     """Return the remedy, if there is one.
 
     Args:
-        node: The node that the rollout's status names.
+        node: The node that the rollout's status names, if the rollout has told it to update.
     """
     if is_rollout_displaced(rollout):
         return (
             "kube32 acts only on the oldest FirmwareRollout, even a finished one; delete the older ones, then delete "
             f"{get_name(rollout)} and create it again, because a failed rollout never continues"
         )
+    if (rollout.get("status") or {}).get("phase") == "Paused":
+        patch = ("patch", "firmwarerollout", get_name(rollout), "--type=merge", "-p", '{"spec":{"paused":false}}')
+        return f"resume the rollout with `{commands.kubectl(*patch)}`"
+    if is_held(rollout):
+        return "a blocked rollout has no time limit, and continues by itself once the obstacle is gone"
     if node is not None and get_node_fault(node).kind == "bad-firmware":
         heal = commands.kubectl("annotate", "node", get_name(node), f"{FAULT}-")
         retry = ", and then delete the FirmwareRollout and create it again" if has_failed(rollout) else ""

@@ -92,6 +92,7 @@ CHECKED_ELSEWHERE = {
     "shows that this board runs kube32": ("baseline",),
     "still reports the same allocatable memory": ("baseline",),
     "which kube32 0.1.0 does not provide": EARLY,
+    "so all nodes are updated without a pause": EARLY,
     "so on a board every probe fails": LATE,
     "would reject this object from Helm 3": LATE,
 }

@@ -119,7 +119,11 @@ class ImportValidator:
         resource_type = self._get_type(api_version, kind)
         del value["apiVersion"], value["kind"]
         obj = self._decode(value, kind, resource_type)
-        resource_type.strategy.after_decode(obj, value)
+        try:
+            resource_type.strategy.after_decode(obj, value)
+        except errors.ApiError as error:
+            causes = (error.details or {}).get("causes", ())
+            raise InvalidObjectError([FieldError(c["reason"], c["field"], c["message"]) for c in causes]) from None
         if (zeros := workload_counts.ZEROS.get(resource_type.group_resource)) and value.get("status"):
             # Decoding has dropped the zeros that kube32 writes.
             saved = {name: zero for name, zero in zeros.items() if value["status"].get(name) == zero}
