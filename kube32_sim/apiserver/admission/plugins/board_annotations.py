@@ -23,7 +23,9 @@ _MIGRATION = "kube32.io/migration"
 _PREFER_NODES = "kube32.io/prefer-nodes"
 _UNSIMULATED_EFFECTS = {
     _PREFER_NODES: "the scheduler prefers no node; use a nodeSelector",
-    "kube32.io/placement": "the pod is neither placed nor moved by a board's speed, nor moved to hardware; use a nodeSelector",
+    "kube32.io/placement": (
+        "the pod is neither placed nor moved by a board's speed, nor moved to its hardware; use a nodeSelector"
+    ),
     "kube32.io/checkpoint-interval": "no Checkpoint is saved periodically; create one yourself",
     "kube32.io/blobs": "boards store no blobs, so the pod runs even if one is missing",
     _MIGRATION: "Auto does not move the pod off a full node; create a Checkpoint to move it",
