@@ -104,6 +104,7 @@ def build_registry(
 
     simulate = partial(simulate_usage, behaviors=behaviors, firmware=profile.firmware)
     uses_pod_port = api.strict and profile.firmware.uses_pod_port
+    metrics = ResourceMetrics(store, clock, simulate, includes_uids=profile.firmware.api.guards_kubelet_requests)
     extensions = RegistryExtensions(
         authorizer=authorizer,
         signing_key=state.credentials.key,
@@ -125,7 +126,7 @@ def build_registry(
         service_allocation=None if api.strict else _build_service_allocation(options, store, clock, ids),
         extra_hooks=[*hooks, *extra_hooks],
         observers=[state.journal],
-        metrics=None if _is_bare_api_server(options) else ResourceMetrics(store, clock, simulate),
+        metrics=None if _is_bare_api_server(options) else metrics,
         etcd_history=api.etcd_history,
     )
     registry = Registry(

@@ -44,9 +44,13 @@ class _Sample(NamedTuple):
 
 
 class ResourceMetrics:
-    """The source of NodeMetrics and PodMetrics. An uploaded sample takes precedence over simulated usage."""
+    """The source of NodeMetrics and PodMetrics. An uploaded sample takes precedence over simulated usage.
 
-    def __init__(self, store: Store, clock: Clock, simulate: UsageSource) -> None:
+    With `includes_uids`, each has the UID of its node or pod, as on kube32 0.2.0.
+    """
+
+    def __init__(self, store: Store, clock: Clock, simulate: UsageSource, *, includes_uids: bool = False) -> None:
+        self._includes_uids = includes_uids
         self._store = store
         self._clock = clock
         self._simulate = simulate
@@ -115,6 +119,8 @@ class ResourceMetrics:
                 yield None
                 continue
             metadata: JsonObject = dict(zip(("name", "namespace"), reversed(key.split("/")), strict=False))
+            if stored and self._includes_uids:
+                metadata["uid"] = stored.uid
             if stored and stored.labels:
                 metadata["labels"] = dict(stored.labels)
             yield {"metadata": {**metadata, "creationTimestamp": now}, **fields}

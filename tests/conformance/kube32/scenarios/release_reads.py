@@ -47,6 +47,7 @@ from tests.conformance.kube32.scenarios.claims import board
 from tests.conformance.kube32.server import Server
 
 INGRESSES = "/apis/networking.k8s.io/v1/namespaces/default/ingresses"
+METRICS = "/apis/metrics.k8s.io/v1beta1"
 NEW_EVENTS = "/apis/events.k8s.io/v1/namespaces/default/events"
 AUTOSCALER_PERIOD = 15
 _NOWHERE = {"nodeSelector": {"no": "node"}}
@@ -159,6 +160,16 @@ def late_kubelet(server: Server) -> None:
         line = json.dumps({"epoch": 1, "seq": seq, "m": label, "uid": uid}).encode()
         server.note(f"a log with {label}", server.post(f"{PODS}/p/log", line).code)
     server.note("the log", server.get(f"{PODS}/p/log").data.decode())
+    usage = {"memory_bytes": 1024}
+    sample = {
+        "name": "p",
+        "namespace": "default",
+        "uid": uids["its own UID"],
+        "containers": [{"name": "main", **usage}],
+    }
+    server.post(f"{METRICS}/nodes/a", {"node": "a", "usage": usage, "pods": [sample]})
+    measured = server.get(f"{METRICS}/namespaces/default/pods/p")
+    server.note("its metrics have its UID", measured["metadata.uid"] == uids["its own UID"])
     server.delete(f"{PODS}/p")
     server.note("a report that a deleted pod has ended", server.report("p", "succeeded").code)
     server.note("a report after that", server.report("p", "succeeded").code)
