@@ -41,6 +41,7 @@ from kube32_sim.apiserver.endpoints.request_context import RequestContext
 from kube32_sim.apiserver.registry.deletion import build_success_status
 from kube32_sim.apiserver.registry.write import KindHook, Write
 from kube32_sim.storage.interface import Store
+from kube32_sim.version import PROVIDER
 
 type Shape = Callable[[JsonObject], JsonObject]
 
@@ -69,10 +70,13 @@ def _shape_pod_set(workload: JsonObject) -> JsonObject:
 
 
 def _shape_node(node: JsonObject) -> JsonObject:
-    spec = node.get("spec") or {}
-    if get_simulated_node_type(node):
-        spec = omit_fields(spec, ("providerID",))
-    return node | {"spec": spec} if spec else omit_fields(node, ("spec",))
+    spec = dict(node.get("spec") or {})
+    if spec.get("providerID", "").startswith(PROVIDER):
+        del spec["providerID"]
+    shaped = node | {"spec": spec}
+    if not spec:
+        del shaped["spec"]
+    return shaped
 
 
 def _derive_event_time(event: JsonObject) -> str:
