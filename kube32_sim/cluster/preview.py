@@ -64,8 +64,11 @@ class PreviewControlPlane:
     def __init__(self, spec: ControlPlaneSpec, parent: ServeOptions | None = None) -> None:
         self._spec = spec
         self._options = _derive_options(spec, parent)
-        self._profile = resolve_profile(self._options)
-        self._kubelet_rules = self._profile.kubelet._replace(reports_progress=False, firmware=spec.firmware)
+        profile = resolve_profile(self._options)
+        self._kubelet_rules = profile.kubelet._replace(
+            reports_progress=False, firmware=spec.firmware, running_images=spec.running_images
+        )
+        self._profile = replace(profile, kubelet=self._kubelet_rules)
         clock = VirtualClock(spec.start_time)
         table = build_builtin_table()
         store = self.store = MemoryStore(table, clock, decode_cache=DecodeCache(MAX_DECODED_OBJECTS))

@@ -219,8 +219,8 @@ def _build_board_hooks(
             state.store,
             BlobStore(state.store, state.clock, state.ids),
             profile.firmware,
+            profile.kubelet,
             scheduler=scheduler,
-            strict=profile.api.strict,
             behaviors=behaviors,
             runs_locally=runs_locally,
         )

@@ -122,6 +122,8 @@ class KubeletRules(NamedTuple):
         pod_stop_latency: Seconds from the end of a deleted pod's last container until a Linux node removes the pod.
             On a board, they count from the deletion.
         reports_progress: Intermediate pod statuses and Normal events are written. Only a preview omits them.
+        running_images: Set in a preview of real boards, to the images that they are known to load. Such a board then
+            fails a module if the evidence rules it out, even without `loads_modules`, and trusts what its Node lists.
     """
 
     loads_modules: bool = False
@@ -134,6 +136,7 @@ class KubeletRules(NamedTuple):
     pod_start_latency: float = 0.5
     pod_stop_latency: float = 0.5
     reports_progress: bool = True
+    running_images: frozenset[str] | None = None
 
 
 DEFAULT_KUBELET_RULES = KubeletRules()

@@ -17,23 +17,23 @@ from kube32_sim.apis.kube32.wasm import WasmError, read_interface
 
 _HOST_FUNCTIONS = """
     esp32_adc_read esp32_chip_temp_read esp32_delay_ms esp32_get_time_us esp32_gpio_read esp32_gpio_set_mode
-    esp32_gpio_write esp32_i2c_read esp32_i2c_write esp32_rmt_receive esp32_rmt_send esp32_uart_read
-    esp32_uart_write k32_add_f32 k32_add_f32_i8 k32_argmax_f32 k32_attention_f32_i8 k32_attention_full_f32_i8
-    k32_audio_play k32_blob_close k32_blob_mapped k32_blob_open k32_blob_read k32_blob_size k32_camera_capture_jpeg
-    k32_camera_info k32_camera_preview k32_conv3x3_i8 k32_display_bar k32_display_blit k32_display_blit_pal
-    k32_display_info k32_display_rect k32_display_text k32_env_get k32_event_emit k32_fft_q15 k32_fs_close
-    k32_fs_list k32_fs_open k32_fs_read k32_fs_remove k32_fs_size k32_fs_write k32_http_call k32_http_status
-    k32_interact_ir_send_nec k32_interact_led_set k32_interact_read k32_key_read k32_led_set k32_log k32_matmul_i4
-    k32_matmul_i8 k32_matvec_f32_i8 k32_matvec_i4 k32_matvec_i8 k32_mem_stats k32_mic_read k32_need k32_publish
-    k32_quantize_i8 k32_quantize_i8_static k32_random k32_raster_columns k32_raster_spans k32_resp_asset
-    k32_resp_begin k32_resp_end k32_resp_header k32_resp_write k32_rmsnorm_f32 k32_rope_f32 k32_softmax_f32
-    k32_swiglu_f32 k32_time_ms k32_tone k32_touch_read k32_unix_time_ms k32_vecmat_f32_i8 kube32_channel_close
-    kube32_channel_open kube32_channel_recv kube32_channel_send
+    esp32_gpio_write esp32_i2c_read esp32_i2c_write esp32_rmt_receive esp32_rmt_send esp32_uart_read esp32_uart_write
+    k32_add_f32 k32_add_f32_i8 k32_argmax_f32 k32_attention_f32_i8 k32_attention_full_f32_i8 k32_audio_play
+    k32_blob_close k32_blob_mapped k32_blob_open k32_blob_read k32_blob_size k32_camera_capture_jpeg
+    k32_camera_capture_tensor k32_camera_info k32_camera_preview k32_conv3x3_i8 k32_display_bar k32_display_blit
+    k32_display_blit_pal k32_display_info k32_display_rect k32_display_text k32_env_get k32_event_emit k32_fft_q15
+    k32_fs_close k32_fs_list k32_fs_open k32_fs_read k32_fs_remove k32_fs_size k32_fs_write k32_http_call
+    k32_http_status k32_interact_ir_send_nec k32_interact_led_set k32_interact_read k32_key_read k32_led_set k32_log
+    k32_matmul_i4 k32_matmul_i8 k32_matvec_f32_i8 k32_matvec_i4 k32_matvec_i8 k32_mem_stats k32_mic_read k32_need
+    k32_publish k32_qr_scan k32_quantize_i8 k32_quantize_i8_static k32_random k32_raster_columns k32_raster_spans
+    k32_resp_asset k32_resp_begin k32_resp_end k32_resp_header k32_resp_write k32_rmsnorm_f32 k32_rope_f32
+    k32_softmax_f32 k32_swiglu_f32 k32_time_ms k32_tone k32_touch_read k32_unix_time_ms k32_vecmat_f32_i8
+    kube32_channel_close kube32_channel_open kube32_channel_recv kube32_channel_send
 """
 HOST_FUNCTIONS = frozenset(f"env.{name}" for name in _HOST_FUNCTIONS.split())
 UNRELEASED_FUNCTIONS = (
     *("k32_display_blit", "k32_display_blit_pal", "k32_display_info", "k32_led_set", "k32_need"),
-    *("k32_raster_columns", "k32_raster_spans", "k32_touch_read"),
+    *("k32_raster_columns", "k32_raster_spans", "k32_touch_read", "k32_camera_capture_tensor", "k32_qr_scan"),
 )
 """The host functions that kube32's changelog lists as added after 0.1.0."""
 ENTRY_POINTS = ("_start", "app_main", "main")
@@ -45,6 +45,7 @@ MAX_CARD_IMAGE_BYTES_WITH_PSRAM = 2 << 20
 _NEEDS_PSRAM = "the module has an entry point, which runs only on a board with PSRAM"
 # The images that a scheduler looks up in a node's list of modules. The groups are the name and the digest.
 EMBEDDED_REFERENCE = re.compile(r"(?:wasm://)?embedded/([^:@]+)[^@]*(?:@(.*))?", re.DOTALL)
+_BLOB_REFERENCE = re.compile(r"(?:wasm://)?blob/[\w.-]+", re.ASCII)
 _CARD_REFERENCE = re.compile(r"(?:wasm://)?sd/([\w-][\w.-]{0,47})(?::([\w-][\w.-]{0,23}))?", re.ASCII)
 
 
@@ -76,13 +77,24 @@ def find_image_source(image: str, annotations: Mapping[str, str], embedded: Coll
     return ModuleSource("inline", digest) if is_sha256(digest) else ModuleSource("missing", name)
 
 
-def list_node_modules(node: JsonObject) -> frozenset[str] | None:
-    """Return the names of the embedded modules in a Node's `status.images`, or None if it has no such list."""
+def list_node_modules(node: JsonObject) -> dict[str, str | None] | None:
+    """Return the digest, if any, of each embedded module in a Node's `status.images`, or None without that list."""
     images = get_nested(node, "status.images")
     if images is None:
         return None
-    references = (EMBEDDED_REFERENCE.fullmatch(name) for image in images for name in image.get("names") or ())
-    return frozenset(reference[1] for reference in references if reference)
+    names = (name for image in images for name in image.get("names") or ())
+    return {match[1]: find_pinned_digest(name) for name in names if (match := EMBEDDED_REFERENCE.fullmatch(name))}
+
+
+def find_pinned_digest(image: str) -> str | None:
+    """Return the SHA-256 that a reference to an embedded module demands, if any."""
+    match = EMBEDDED_REFERENCE.fullmatch(image)
+    return match[2].removeprefix("sha256:") if match and match[2] else None
+
+
+def is_stored_on_board(image: str, *, has_blobs: bool) -> bool:
+    """Return whether an image names a file on a board's card or in its blob store, of which a Node tells nothing."""
+    return bool(_CARD_REFERENCE.fullmatch(image) or (has_blobs and _BLOB_REFERENCE.fullmatch(image)))
 
 
 def get_image(pod: JsonObject) -> str:

@@ -17,7 +17,7 @@ from kube32_sim.features.boards.hints import uses_hardware
 from kube32_sim.features.boards.pod_targets import is_meant_for_board, list_linux_selectors
 from kube32_sim.kubelet.runtime.behaviors import BehaviorSet
 from kube32_sim.kubelet.state.pod import PROBE_FIELDS
-from kube32_sim.options import Firmware
+from kube32_sim.options import Firmware, KubeletRules
 from kube32_sim.scheduler.kube32.model import KUBE32
 from kube32_sim.storage.interface import Store
 
@@ -30,7 +30,7 @@ class ModuleCheck:
 
     Args:
         scheduler: Names the scheduler, or is None if none runs.
-        strict: The simulated boards load modules.
+        rules: Those of the simulated boards.
         runs_locally: Tells whether a pod's container would run as a local program.
     """
 
@@ -39,9 +39,9 @@ class ModuleCheck:
         store: Store,
         blobs: BlobStore,
         firmware: Firmware,
+        rules: KubeletRules,
         *,
         scheduler: str | None,
-        strict: bool,
         behaviors: BehaviorSet,
         runs_locally: Callable[[JsonObject, JsonObject], bool],
     ) -> None:
@@ -49,7 +49,7 @@ class ModuleCheck:
         self._blobs = blobs
         self._firmware = firmware
         self._scheduler = scheduler
-        self._strict = strict
+        self._rules = rules
         self._behaviors = behaviors
         self._runs_locally = runs_locally
         self._reported_images: set[str] = set()
@@ -61,7 +61,7 @@ class ModuleCheck:
             write.warnings.append(problem)
         if write.request.strict:
             write.warnings += self._check_interface(pod, source, write)
-        if self._firmware.board.runs_probes and not self._strict:
+        if self._firmware.board.runs_probes and not self._rules.loads_modules:
             write.warnings += self._check_probes(pod, source, write)
         # Most users of the baseline have no boards, and their images are placeholders. Who selects a release has some.
         if self._firmware.release is not None and modules.get_image(pod) not in self._reported_images:
@@ -125,10 +125,14 @@ class ModuleCheck:
 
     def _describe_missing_module(self, pod: JsonObject, source: modules.ModuleSource) -> str | None:
         """Return what becomes of a pod whose module the firmware lacks, or None if a board of a custom build has it."""
+        image = modules.get_image(pod)
+        if (running := self._rules.running_images) is not None and (
+            image in running or modules.is_stored_on_board(image, has_blobs=self._firmware.board.loads_blobs)
+        ):
+            return None
         nodes = self._store.list_unordered(NODES) if self._firmware.board.lists_modules else ()
         if any(source.name in (node.summarize(modules.list_node_modules) or ()) for node in nodes):
             return None
-        image = modules.get_image(pod)
         error = modules.explain_missing_module(image, source, self._firmware.modules)
         scheduler_checks_modules = self._scheduler == KUBE32.name and self._firmware.scheduling.honors_constraints
         if scheduler_checks_modules and modules.EMBEDDED_REFERENCE.fullmatch(image) and not pod["spec"].get("nodeName"):
@@ -155,9 +159,9 @@ class ModuleCheck:
 
     def _describe_failure(self, reason: str, error: str) -> str:
         """Describe how a module fails. Without strict mode, the pod runs here, which the warning must not deny."""
-        return (
-            f"{reason}: {error}" if self._strict else f"{reason}, which only strict mode (--strict) simulates: {error}"
-        )
+        if self._rules.loads_modules or self._rules.running_images is not None:
+            return f"{reason}: {error}"
+        return f"{reason}, which only strict mode (--strict) simulates: {error}"
 
     def _check_card(self, image: str, source: modules.ModuleSource, node: JsonObject) -> str:
         """Return why a board cannot run a module from its card. The scheduler does not avoid such a board."""

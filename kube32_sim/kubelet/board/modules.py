@@ -1,4 +1,7 @@
-"""Load a pod's Wasm module as a board does, to find the errors that `--strict` reports. No module is executed."""
+"""Load a pod's Wasm module as a board does, to find the errors that `--strict` reports. No module is executed.
+
+A preview cannot load the modules of a real board, and judges them by the evidence that it has.
+"""
 
 from base64 import b64decode
 
@@ -9,7 +12,8 @@ from kube32_sim.client import BLOBS, Client, find_object
 from kube32_sim.kubelet.chip import Chip
 from kube32_sim.kubelet.interface import StartProblems
 from kube32_sim.kubelet.state.rejection import IMAGE_ERROR, Rejection
-from kube32_sim.options.embedded_modules import EmbeddedModules
+from kube32_sim.options import KubeletRules
+from kube32_sim.options.embedded_modules import EmbeddedModule, EmbeddedModules
 
 
 async def load_module(
@@ -23,10 +27,7 @@ async def load_module(
     source = modules.find_module_source(pod, embedded)
     if source.kind == "embedded":
         facts = embedded[source.name]
-        error = modules.find_embedded_error(
-            pod, least_memory=facts.least_memory, has_entry_point=facts.has_entry_point, has_psram=bool(chip.psram)
-        )
-        return StartProblems(start_error=error, lacks_handler=not facts.has_handler)
+        return _check_digest(image, facts.digest) or _start_embedded(pod, facts, chip)
     blob_names: list[str] = []
     if source.kind == "inline":
         blob_names = [source.name]
@@ -46,6 +47,49 @@ async def load_module(
         lacks_handler=not error and modules.HANDLER not in read_interface(module).exports,
         card_module_size=len(module) if source.kind == "card" else 0,
     )
+
+
+def judge_real_module(pod: JsonObject, node: JsonObject, chip: Chip, rules: KubeletRules) -> StartProblems | None:
+    """Return what a real board would do with a pod's module, or None if nothing shows that.
+
+    The board may run its owner's build of the firmware, which can have other modules than the release.
+    """
+    image = modules.get_image(pod)
+    if modules.is_stored_on_board(image, has_blobs=rules.firmware.board.loads_blobs):
+        return StartProblems()  # The preview warns that it cannot see the file.
+    released = rules.firmware.modules
+    listed = modules.list_node_modules(node)
+    digests = dict.fromkeys(released) if listed is None else listed
+    source = modules.find_module_source(pod, digests)
+    if source.kind == "inline":
+        return None
+    if source.kind == "embedded":
+        facts = released.get(source.name)
+        if failure := _check_digest(image, digests[source.name]):
+            return failure
+        if facts is None or digests[source.name] not in (None, facts.digest):
+            return StartProblems()
+        problems = _start_embedded(pod, facts, chip)
+        return problems if rules.loads_modules else problems._replace(lacks_handler=False)
+    names_embedded_module = modules.EMBEDDED_REFERENCE.fullmatch(image) is not None
+    if names_embedded_module and listed is not None:
+        return _fail_pull(f"image {image}: not found, because the node's status.images lacks that module")
+    if image in (rules.running_images or ()):
+        return StartProblems()
+    return None if names_embedded_module else _fail_pull(modules.explain_missing_module(image, source, digests))
+
+
+def _check_digest(image: str, digest: str | None) -> StartProblems | None:
+    if digest is None or modules.find_pinned_digest(image) in (None, digest):
+        return None
+    return _fail_pull(f"image {image}: not found, because the board's module of that name has the digest {digest}")
+
+
+def _start_embedded(pod: JsonObject, facts: EmbeddedModule, chip: Chip) -> StartProblems:
+    error = modules.find_embedded_error(
+        pod, least_memory=facts.least_memory, has_entry_point=facts.has_entry_point, has_psram=bool(chip.psram)
+    )
+    return StartProblems(start_error=error, lacks_handler=not facts.has_handler)
 
 
 def _fail_pull(message: str) -> StartProblems:

@@ -3,13 +3,14 @@
 from functools import partial
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.node_state import has_simulated_kubelet
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apis.kube32.modules import find_module_source
 from kube32_sim.apis.sim.annotations import NodeFault
 from kube32_sim.kubelet.board import admission, lifecycle, sparse_status
 from kube32_sim.kubelet.board.firmware import FirmwareUpdater
 from kube32_sim.kubelet.board.ledger import BoardLedger
-from kube32_sim.kubelet.board.modules import load_module
+from kube32_sim.kubelet.board.modules import judge_real_module, load_module
 from kube32_sim.kubelet.board.node import BoardNodeBuilder
 from kube32_sim.kubelet.board.restore import restore_board_state
 from kube32_sim.kubelet.board.status import generate_board_status, has_transitioned
@@ -101,7 +102,7 @@ class BoardPlatform(Platform):
 
     async def check_start(self, worker: PodWorker, context: NodeContext) -> StartProblems:
         config_errors = await check_environment(worker.runtime, self.get_effective_pod(worker.pod))
-        if not self._rules.loads_modules:
+        if not self._rules.loads_modules and self._rules.running_images is None:
             return StartProblems(config_errors=config_errors)
         problems = await self._load_module(worker, context)
         return problems._replace(config_errors=config_errors)
@@ -110,7 +111,14 @@ class BoardPlatform(Platform):
         chip = self._node_type.chip
         if chip is None:
             return StartProblems()
-        problems = await load_module(context.client, worker.pod, context.name, chip, self._rules.firmware.modules)
+        node = context.status.node
+        problems = None
+        if self._rules.running_images is not None and node is not None and not has_simulated_kubelet(node):
+            problems = judge_real_module(worker.pod, node, chip, self._rules)
+        if problems is None and self._rules.loads_modules:
+            problems = await load_module(context.client, worker.pod, context.name, chip, self._rules.firmware.modules)
+        if problems is None:
+            return StartProblems()
         worker.runtime.record.lacks_handler = problems.lacks_handler
         return problems
 

@@ -28,6 +28,7 @@ class ControlPlaneSpec:
         algorithm: The scheduling rules. It has an empty cache, which the caller must keep up to date.
         delays_pods: Pods take their usual time to start and stop, because that affects the final state.
         is_simulator: The state comes from a simulator. Any other cluster is assumed to run all its provisioners.
+        running_images: See `KubeletRules`.
         admission: The plugins of a cluster other than a simulator.
         on_webhook: Answers for each matching admission webhook. No webhook is called.
         events: Receives the controllers' events.
@@ -39,6 +40,7 @@ class ControlPlaneSpec:
     is_simulator: bool
     is_strict: bool
     firmware: Firmware
+    running_images: frozenset[str] | None
     admission: InferredAdmission
     start_time: float
     pod_hook: KindHook

@@ -30,7 +30,7 @@ from kube32_sim.apis import conversion
 from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.apis.core.pod.state import is_active, is_finished, is_terminating, list_container_statuses
 from kube32_sim.apis.core.quota_usage import find_group_resource
-from kube32_sim.apis.kube32 import EVENT_TOPICS
+from kube32_sim.apis.kube32 import EVENT_TOPICS, WASM_SHA256
 from kube32_sim.apis.sim.annotations import FAULT, NO_FAULT, parse_fault
 from kube32_sim.apis.sim.unknown_data import UNKNOWN_KEYS, UNKNOWN_VALUE
 from kube32_sim.client.manifests import Manifest
@@ -46,6 +46,7 @@ from kube32_sim.features.preview.cluster_copy.gaps import (
 from kube32_sim.features.preview.cluster_copy.injection import UNKNOWN_WEBHOOK_CONFIGURATION
 from kube32_sim.features.preview.cluster_copy.owners import Objects, WorkloadId, adopt_pods, find_samples
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_waiting_for_room
+from kube32_sim.features.preview.cluster_copy.real_modules import judges_real_modules
 from kube32_sim.features.preview.cluster_copy.secret_values import without_values
 from kube32_sim.features.preview.results import PreviewError
 from kube32_sim.features.preview.source.decoding import NODE, POD, RESOURCE_TYPES, decode_existing
@@ -362,7 +363,7 @@ class StateLoader:
                 references.append(Reference("Namespace", manifest.namespace))
             if spec.get("volumes") or get_nested(manifest.obj, "spec.volumeClaimTemplates") or _is_claim(manifest):
                 self._warn_about_storage_classes(manifest, manifests)
-            if self._state.is_strict and needs_stored_module(manifest.obj) and not self._state.has_listed("Blob"):
+            if self._state.is_strict and self._may_lack_module(manifest):
                 self._result.warnings.add(
                     Kind.NOT_FOUND, f"the Wasm module of {manifest.kind}/{manifest.name}", assumption="not to exist"
                 )
@@ -389,6 +390,12 @@ class StateLoader:
             self._assume_optional_sources(namespace, spec)
         for manifest in manifests:
             self._assume_optional_sources(manifest.namespace, find_pod_spec(manifest.obj))
+
+    def _may_lack_module(self, manifest: Manifest) -> bool:
+        if self._state.has_listed("Blob") or not needs_stored_module(manifest.obj):
+            return False
+        # A module on a real board's card is assumed to exist, with a warning of its own.
+        return WASM_SHA256 in str(manifest.obj) or not judges_real_modules(self._state)
 
     def _assume_optional_sources(self, namespace: str, spec: JsonObject) -> None:
         """Keep scripts from taking an optional ConfigMap or Secret that was not read for one that is absent."""

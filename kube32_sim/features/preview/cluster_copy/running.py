@@ -37,6 +37,7 @@ from kube32_sim.features.preview.cluster_copy.change_log import (
 )
 from kube32_sim.features.preview.cluster_copy.control_plane import ControlPlaneFactory, ControlPlaneSpec
 from kube32_sim.features.preview.cluster_copy.loading import StateLoader, find_start_time, is_indexed_pod
+from kube32_sim.features.preview.cluster_copy.real_modules import judges_real_modules, list_running_images
 from kube32_sim.features.preview.cluster_copy.scope import RunScope
 from kube32_sim.features.preview.results import Workload
 from kube32_sim.features.preview.scheduling.profiles import choose_preview_profile
@@ -128,6 +129,7 @@ class ClusterCopy:
 
     Attributes:
         manifests: Those that may be applied. Like `scope`, `loaded` and `backends`, they are available after `load`.
+        judges_real_modules: Its boards are real ones, and fail the modules that the evidence rules out.
         scores_by_reports: A board's score changes when it reports the pods that it has started.
         reserved_names: The (namespace, name) pairs that generated pod names must avoid.
         on_webhook: Answers in place of each matching admission webhook.
@@ -148,6 +150,7 @@ class ClusterCopy:
         self.max_pods = max_pods
         self.traits = self.profile.get_traits(state.firmware)
         self.is_strict = state.is_strict and self.traits.has_firmware
+        self.judges_real_modules = self.traits.has_firmware and judges_real_modules(state)
         self.factory = factory
         self.admission = admission
         self.reserved_names: set[tuple[str, str]] = set()
@@ -169,6 +172,7 @@ class ClusterCopy:
             is_simulator=bool(state.server_profile),
             is_strict=self.is_strict,
             firmware=state.firmware,
+            running_images=list_running_images(state) if self.judges_real_modules else None,
             admission=admission,
             start_time=find_start_time(state),
             pod_hook=_PodHook(self),

@@ -179,3 +179,10 @@ async def test_device_that_a_node_offers_gets_no_warning(api):
     node = {"metadata": {"name": "custom"}, "status": {"capacity": {"hardware.kube32.io/laser": "1"}}}
     await api("POST", "/api/v1/nodes", node)
     assert await get_warning(api, POD_PATH, wasm_pod(requests={"hardware.kube32.io/laser": "1"})) == ""
+
+
+@on({"strict": True})
+async def test_bound_pod_with_another_digest_than_the_embedded_module_fails(cluster, api):
+    await api("POST", POD_PATH, image_pod("p", f"embedded/echo@sha256:{'0' * 64}", nodeName=WORKER))
+    await cluster.advance(2)
+    assert (await cluster.client.get(PODS, "default", "p"))["status"]["reason"] == "ErrImagePull"

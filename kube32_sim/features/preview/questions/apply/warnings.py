@@ -7,6 +7,9 @@ from kube32_sim.apimachinery.group_resources import NODES, PODS, SERVICES
 from kube32_sim.apimachinery.meta import get_controller_of, get_namespaced_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.offload import offload
+from kube32_sim.apis.core.node_state import has_simulated_kubelet
+from kube32_sim.apis.kube32.modules import get_image, is_stored_on_board
+from kube32_sim.apis.kube32.node_files import CARD_RESOURCE
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.boards.hints import collect_hints
 from kube32_sim.features.preview.cluster_copy.change_log import find_workload
@@ -111,6 +114,8 @@ def check_placements(cluster: ClusterCopy, placements: Sequence[Placement]) -> N
         Kind.OLD_TEMPLATE_SCALED, (record.workload.display_name for record in records if record.is_outdated)
     )
     _check_boards(cluster, placements)
+    if cluster.judges_real_modules:
+        _check_unseen_modules(cluster, placements)
 
 
 def find_rollout_hold(spec: JsonObject) -> str:
@@ -173,3 +178,18 @@ def _check_boards(cluster: ClusterCopy, placements: Sequence[Placement]) -> None
             cluster.warnings.add(Kind.TOO_LARGE_FOR_BOARDS, map(get_namespaced_name, stuck), hint=hint)
     if not cluster.is_strict and not state.firmware.sets_overhead:
         check_board_overhead(started, get_node, pods_on, cluster.warnings)
+
+
+def _check_unseen_modules(cluster: ClusterCopy, placements: Sequence[Placement]) -> None:
+    """Warn about the pods that run only if a real board has their module on its card or in its blob store."""
+    has_blobs = cluster.state.firmware.board.loads_blobs
+    for item in placements:
+        image = get_image(item.pod.obj)
+        if not item.would_run or not is_stored_on_board(image, has_blobs=has_blobs):
+            continue
+        node = cluster.registry.lookup.get(NODES, "", item.node)
+        if node is not None and not has_simulated_kubelet(node):
+            assumption = f"the board has the module {image}, although a preview cannot see its card or flash"
+            if "sd/" in image and CARD_RESOURCE not in (get_nested(node, "status.capacity") or ()):
+                assumption = f"the board has the module {image}, although its Node reports no SD card"
+            cluster.warnings.add(Kind.START_ASSUMED, item.pod.workload.display_name, assumption=assumption)
