@@ -55,14 +55,14 @@ class Case(NamedTuple):
 
 
 @cache
-def _load_objects() -> dict[str, JsonObject]:
+def load_objects() -> dict[str, JsonObject]:
     objects = yaml.safe_load(Path(__file__).with_name("objects.yaml").read_bytes())["objects"]
     metadata = {"name": _NAME, "labels": {"app": "web"}, "annotations": {"note": "a"}}
     return {obj["kind"]: {"metadata": metadata, **obj} for obj in objects}
 
 
 def _find_type(kind: str) -> ResourceType:
-    group, _, version = _load_objects()[kind]["apiVersion"].rpartition("/")
+    group, _, version = load_objects()[kind]["apiVersion"].rpartition("/")
     resource_type = _TABLE.get_by_kind(group, version, kind)
     assert resource_type is not None
     return resource_type
@@ -98,7 +98,7 @@ def _list_verbs(kind: str, value: str) -> Sequence[Verb]:
 
 
 def _iter_all_changes() -> Iterator[tuple[str, FieldPath, str]]:
-    for kind, obj in _load_objects().items():
+    for kind, obj in load_objects().items():
         for path, value in _iter_changes(obj, schema.get_definition(_find_type(kind).schema)):
             yield kind, path, value
 
@@ -156,9 +156,14 @@ def find_resource(case: Case) -> GroupResource:
     return _find_type(case.kind).group_resource
 
 
+def build_collection_path(kind: str) -> str:
+    resource_type = _find_type(kind)
+    return paths.build_path(resource_type, "default" if resource_type.namespaced else "")
+
+
 def build_body(case: Case) -> Any:
     """Return what a case sends. Every patch but a JSON Patch has the whole object."""
-    return _build_json_patch(case) if case.verb == "json" else _change(_load_objects()[case.kind], case)
+    return _build_json_patch(case) if case.verb == "json" else _change(load_objects()[case.kind], case)
 
 
 def _send(server: Server, collection: str, case: Case) -> Response:
@@ -176,10 +181,9 @@ def play(server: Server, cases: Sequence[Case]) -> dict[Case, Response]:
     responses = {}
     ordered = sorted(cases, key=lambda case: (case.is_update, case.kind))
     for (is_update, kind), group in groupby(ordered, key=lambda case: (case.is_update, case.kind)):
-        resource_type = _find_type(kind)
-        collection = paths.build_path(resource_type, "default" if resource_type.namespaced else "", "")
+        collection = build_collection_path(kind)
         if is_update:
-            server.create(collection, _load_objects()[kind])
+            server.create(collection, load_objects()[kind])
         responses |= {case: _send(server, collection, case) for case in group}
         if is_update:
             server.delete(f"{collection}/{_NAME}?gracePeriodSeconds=0")
