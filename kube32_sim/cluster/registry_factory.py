@@ -292,7 +292,7 @@ def build_admission_config(options: ServeOptions) -> AdmissionConfig:
         prefers_nodes=scheduling.honors_constraints and profile.scheduler == KUBE32.scheduler,
         binds_local_claims=scheduling.binds_local_claims and has_board_scheduler,
         require_namespace=not profile.api.strict or profile.firmware.api.has_namespace_lifecycle,
-        embedded_modules=profile.firmware.modules,
+        firmware=profile.firmware,
         resolve_classes=not profile.api.strict,
         require_default_account=(
             "ServiceAccount" in options.enabled_plugins and "serviceaccount" not in profile.controllers

@@ -19,6 +19,7 @@ class BoardRules:
         reports_storage: A Node's annotations describe the card or flash partition that holds its volumes.
         reports_peripherals: A Node lists its free pins, its wiring and its built-in devices. Such a board also gives an
             ADC channel and its pin to the same pod, and ignores a request for 0 of a pin.
+        prefers_inline: The image `wasm://inline/NAME` is never the embedded module of that name.
         loads_blobs: The image `wasm://blob/NAME` is a module in the board's blob store. No simulated board has one.
         lists_modules: A Node's `status.images` has the size and the digest of each embedded module.
         type_changes: The fields of `boards.toml` that have other values, by board type.
@@ -32,6 +33,7 @@ class BoardRules:
     reports_system: bool = False
     reports_storage: bool = False
     reports_peripherals: bool = False
+    prefers_inline: bool = False
     loads_blobs: bool = False
     lists_modules: bool = False
     type_changes: Mapping[str, Mapping[str, object]] = field(default_factory=dict)
@@ -57,6 +59,7 @@ BOARDS_0_2 = BoardRules(
     reports_system=True,
     reports_storage=True,
     reports_peripherals=True,
+    prefers_inline=True,
     loads_blobs=True,
     lists_modules=True,
     type_changes={

@@ -56,22 +56,24 @@ class ModuleSource(NamedTuple):
     name: str
 
 
-def find_module_source(pod: JsonObject, embedded: Collection[str]) -> ModuleSource:
+def find_module_source(pod: JsonObject, embedded: Collection[str], *, prefers_inline: bool = False) -> ModuleSource:
     """Return the source of the first container's module. `pod` can also be a pod template.
 
-    `embedded` has the names of the firmware's own modules.
+    `embedded` has the names of the firmware's own modules. `prefers_inline` is that fact of its `BoardRules`.
     """
-    return find_image_source(get_image(pod), get_annotations(pod), embedded)
+    return find_image_source(get_image(pod), get_annotations(pod), embedded, prefers_inline=prefers_inline)
 
 
-def find_image_source(image: str, annotations: Mapping[str, str], embedded: Collection[str]) -> ModuleSource:
+def find_image_source(
+    image: str, annotations: Mapping[str, str], embedded: Collection[str], *, prefers_inline: bool = False
+) -> ModuleSource:
     """Return the source of a container's module, given its image and its pod's annotations."""
     if match := _CARD_REFERENCE.fullmatch(image):
         stem = "-".join(filter(None, match.groups()))
         return ModuleSource("card", f"images/{stem}.wasm")
     # Whatever its scheme and registry, a reference matches an embedded module by its last path component.
     name = re.split("[:@]", image.rpartition("/")[2], maxsplit=1)[0]
-    if name in embedded:
+    if name in embedded and not (prefers_inline and image.startswith(("wasm://inline/", "inline/"))):
         return ModuleSource("embedded", name)
     digest = annotations.get(WASM_SHA256, "")
     return ModuleSource("inline", digest) if is_sha256(digest) else ModuleSource("missing", name)

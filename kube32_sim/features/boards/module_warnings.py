@@ -56,7 +56,9 @@ class ModuleCheck:
 
     def warn(self, pod: JsonObject, write: Write) -> None:
         """Add the warnings about a pod, which must have its namespace, to the write that contains it."""
-        source = modules.find_module_source(pod, self._firmware.modules)
+        source = modules.find_module_source(
+            pod, self._firmware.modules, prefers_inline=self._firmware.board.prefers_inline
+        )
         if problem := self._check_module(pod, source, write):
             write.warnings.append(problem)
         if write.request.strict:

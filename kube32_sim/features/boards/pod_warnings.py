@@ -60,7 +60,7 @@ class PodWarningHook(KindHook):
             metadata = {**template.get("metadata", {}), "namespace": write.request.namespace}
             pod = {"metadata": metadata, "spec": dict(template["spec"])}
             if self._firmware.sets_overhead:
-                set_overhead(pod, self._firmware.modules)
+                set_overhead(pod, self._firmware)
             self._check_pod(pod, write)
 
     def _check_pod(self, pod: JsonObject, write: Write) -> None:

@@ -12,19 +12,18 @@ from kube32_sim.client import BLOBS, Client, find_object
 from kube32_sim.kubelet.chip import Chip
 from kube32_sim.kubelet.interface import StartProblems
 from kube32_sim.kubelet.state.rejection import IMAGE_ERROR, Rejection
-from kube32_sim.options import KubeletRules
-from kube32_sim.options.embedded_modules import EmbeddedModule, EmbeddedModules
+from kube32_sim.options import Firmware, KubeletRules
+from kube32_sim.options.embedded_modules import EmbeddedModule
 
 
-async def load_module(
-    client: Client, pod: JsonObject, node: str, chip: Chip, embedded: EmbeddedModules
-) -> StartProblems:
+async def load_module(client: Client, pod: JsonObject, node: str, chip: Chip, firmware: Firmware) -> StartProblems:
     """Read and check the module of a pod's first container.
 
     A module that cannot be read fails the pod. One that cannot be started is left to the pod's restart policy.
     """
     image = modules.get_image(pod)
-    source = modules.find_module_source(pod, embedded)
+    embedded = firmware.modules
+    source = modules.find_module_source(pod, embedded, prefers_inline=firmware.board.prefers_inline)
     if source.kind == "embedded":
         facts = embedded[source.name]
         return _check_digest(image, facts.digest) or _start_embedded(pod, facts, chip)
@@ -60,7 +59,7 @@ def judge_real_module(pod: JsonObject, node: JsonObject, chip: Chip, rules: Kube
     released = rules.firmware.modules
     listed = modules.list_node_modules(node)
     digests = dict.fromkeys(released) if listed is None else listed
-    source = modules.find_module_source(pod, digests)
+    source = modules.find_module_source(pod, digests, prefers_inline=rules.firmware.board.prefers_inline)
     if source.kind == "inline":
         return None
     if source.kind == "embedded":

@@ -116,7 +116,7 @@ class BoardPlatform(Platform):
         if self._rules.running_images is not None and node is not None and not has_simulated_kubelet(node):
             problems = judge_real_module(worker.pod, node, chip, self._rules)
         if problems is None and self._rules.loads_modules:
-            problems = await load_module(context.client, worker.pod, context.name, chip, self._rules.firmware.modules)
+            problems = await load_module(context.client, worker.pod, context.name, chip, self._rules.firmware)
         if problems is None:
             return StartProblems()
         worker.runtime.record.lacks_handler = problems.lacks_handler
@@ -176,7 +176,7 @@ async def _charge_card_modules(context: NodeContext, chip: Chip) -> None:
     for worker in restored:
         if find_module_source(worker.pod, context.rules.firmware.modules).kind != "card":
             continue
-        loaded = await load_module(context.client, worker.pod, context.name, chip, context.rules.firmware.modules)
+        loaded = await load_module(context.client, worker.pod, context.name, chip, context.rules.firmware)
         has_ended_meanwhile = worker not in context.pods or worker.entry.grant is None
         if not has_ended_meanwhile:
             context.pods.set_grant(worker, None)  # Release the old grant first, because the new one has the same pins.

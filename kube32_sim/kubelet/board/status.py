@@ -15,7 +15,6 @@ from kube32_sim.kubelet.runtime.container_ids import compute_digest
 from kube32_sim.kubelet.state.pod import EXIT_SIGKILL, PodState
 from kube32_sim.kubelet.state.rejection import CAPABILITY_FAILURE, IMAGE_ERROR, Rejection
 from kube32_sim.options import Firmware
-from kube32_sim.options.embedded_modules import EmbeddedModules
 
 
 def generate_board_status(
@@ -28,17 +27,17 @@ def generate_board_status(
     else:
         status |= build_addresses(host_ip, pod_ip) | build_container_lists(pod, state)
         if firmware.board.reports_image_ids and status["containerStatuses"][0]["imageID"]:
-            status["containerStatuses"][0]["imageID"] = f"sha256:{_find_module_digest(pod, firmware.modules)}"
+            status["containerStatuses"][0]["imageID"] = f"sha256:{_find_module_digest(pod, firmware)}"
     if firmware.board.reports_termination and is_terminating(pod) and state.is_terminal:
         status |= {"phase": "Failed", "reason": "Terminated"}
     status["conditions"] = build_conditions(pod, state)
     return status
 
 
-def _find_module_digest(pod: JsonObject, modules: EmbeddedModules) -> str:
+def _find_module_digest(pod: JsonObject, firmware: Firmware) -> str:
     """Return the SHA-256 of a pod's module. It is made up unless the module is embedded or inline."""
-    source = find_module_source(pod, modules)
-    if source.kind == "embedded" and (digest := modules[source.name].digest):
+    source = find_module_source(pod, firmware.modules, prefers_inline=firmware.board.prefers_inline)
+    if source.kind == "embedded" and (digest := firmware.modules[source.name].digest):
         return digest
     return source.name if source.kind == "inline" else compute_digest(get_image(pod))
 

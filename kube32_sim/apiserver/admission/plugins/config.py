@@ -5,9 +5,8 @@ from dataclasses import dataclass, field
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.container_behaviors import ContainerBehavior
-from kube32_sim.options import DEFAULT_LIMITS
+from kube32_sim.options import BASELINE, DEFAULT_LIMITS, Firmware
 from kube32_sim.options.admission import DEFAULT_PLUGINS
-from kube32_sim.options.embedded_modules import EmbeddedModules
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,7 +22,7 @@ class AdmissionConfig:
             PSRAM from its request or its limit, and otherwise as 0.
         prefers_nodes: The scheduler honors `kube32.io/prefer-nodes`, so that annotation needs no warning.
         binds_local_claims: The scheduler binds claims, so they get the default class of kube32, and no warning.
-        embedded_modules: The firmware's own modules, whose overhead the server knows.
+        firmware: The server knows the overhead of its modules.
         require_namespace: Reject new objects whose namespace does not exist.
         resolve_classes: Apply a pod's PriorityClass and RuntimeClass, and require them to exist.
         require_default_account: ServiceAccount admission also rejects a pod if the `default` account is missing.
@@ -47,7 +46,7 @@ class AdmissionConfig:
     counts_board_hardware: bool = False
     prefers_nodes: bool = False
     binds_local_claims: bool = False
-    embedded_modules: EmbeddedModules = field(default_factory=dict, compare=False)
+    firmware: Firmware = field(default=BASELINE, compare=False)
     require_namespace: bool = True
     resolve_classes: bool = True
     require_default_account: bool = False

@@ -10,14 +10,14 @@ from kube32_sim.apis.kube32 import WASM_SIZE
 from kube32_sim.apis.kube32.memory import compute_stack_size, estimate_module_overhead
 from kube32_sim.apis.kube32.modules import find_image_source
 from kube32_sim.apiserver.admission.plugins.config import AdmissionConfig
-from kube32_sim.options.embedded_modules import EmbeddedModules
+from kube32_sim.options import Firmware
 
 _ADMITTED_FIELDS = ("overhead", "serviceAccount", "serviceAccountName")
 
 
 def mutate(verb: str, obj: JsonObject, old: JsonObject | None, context: WriteContext, config: AdmissionConfig) -> None:
     if verb == "create":
-        set_overhead(obj, config.embedded_modules)
+        set_overhead(obj, config.firmware)
     elif old is not None:
         # kube32 accepts a PUT of a pod's manifest, which lacks the immutable fields that admission set.
         for name in _ADMITTED_FIELDS:
@@ -25,18 +25,20 @@ def mutate(verb: str, obj: JsonObject, old: JsonObject | None, context: WriteCon
                 obj["spec"].setdefault(name, old["spec"][name])
 
 
-def set_overhead(pod: JsonObject, embedded: EmbeddedModules) -> None:
+def set_overhead(pod: JsonObject, firmware: Firmware) -> None:
     """Replace the overhead that a pod has. A pod whose modules the server cannot see gets none."""
     spec = pod["spec"]
     annotations = get_annotations(pod)
     spec.pop("overhead", None)
-    if total := sum(_estimate_overhead(container, annotations, embedded) for container in spec.get("containers") or ()):
+    if total := sum(_estimate_overhead(container, annotations, firmware) for container in spec.get("containers") or ()):
         rounded = total + -total % 1024
         spec["overhead"] = {"memory": quantity.from_nanos(rounded * quantity.NANO, quantity.BINARY_SI).text}
 
 
-def _estimate_overhead(container: JsonObject, annotations: Mapping[str, str], embedded: EmbeddedModules) -> int:
-    kind, name = find_image_source(container.get("image", ""), annotations, embedded)
+def _estimate_overhead(container: JsonObject, annotations: Mapping[str, str], firmware: Firmware) -> int:
+    embedded = firmware.modules
+    image = container.get("image", "")
+    kind, name = find_image_source(image, annotations, embedded, prefers_inline=firmware.board.prefers_inline)
     if kind == "embedded":
         return embedded[name].overhead + compute_stack_size(container, annotations, embedded[name].stack)
     size = quantity.parse_amount(annotations.get(WASM_SIZE))

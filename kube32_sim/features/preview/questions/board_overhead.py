@@ -53,7 +53,7 @@ def _lacks_reports(state: ClusterState) -> bool:
 def _with_overhead(pod: JsonObject, firmware: Firmware) -> JsonObject:
     pod = {**pod, "spec": {name: value for name, value in pod["spec"].items() if name != "overhead"}}
     if firmware.sets_overhead:
-        set_overhead(pod, firmware.modules)
+        set_overhead(pod, firmware)
     return pod
 
 

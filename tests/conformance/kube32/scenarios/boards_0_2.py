@@ -2,7 +2,7 @@
 
 from kube32_sim.apimachinery.types import JsonObject
 from tests.conformance.kube32.client import pick
-from tests.conformance.kube32.objects import NODES, PODS, container, get_condition, manifest, pod
+from tests.conformance.kube32.objects import NODES, PODS, container, get_condition, inline_pod, manifest, pod
 from tests.conformance.kube32.scenario import SINCE_0_2, STRICT_ONLY, scenario
 from tests.conformance.kube32.scenarios.kubelets import (
     FIRST_NODE,
@@ -14,6 +14,7 @@ from tests.conformance.kube32.scenarios.kubelets import (
     wait_for_nodes,
 )
 from tests.conformance.kube32.server import Server
+from tests.conformance.kube32.wasm import build_module
 
 WITHOUT_HANDLER = "wasm://embedded/tessera-hud"
 
@@ -104,3 +105,20 @@ def node_description(server: Server) -> None:
     server.note("runtime", info["containerRuntimeVersion"])
     server.note("the architecture is that of the label", info["architecture"] == labels["kubernetes.io/arch"])
     server.note("the system is that of the label", info["operatingSystem"] == labels["kubernetes.io/os"])
+
+
+@scenario(WITH_KUBELETS, firmwares=SINCE_0_2, modes=STRICT_ONLY)
+def module_references(server: Server) -> None:
+    wait_for_nodes(server)
+    ticker = build_module(export="k32_tick")
+    pods = {name: inline_pod(name, ticker, nodeName=FIRST_NODE) for name in ("unprobed", "probed", "named-like-echo")}
+    pods["probed"]["spec"]["containers"][0]["readinessProbe"] = probe(periodSeconds=1)
+    pods["named-like-echo"]["spec"]["containers"][0]["image"] = "wasm://inline/echo"
+    wrong_digest = container(MEMORY, image=f"embedded/echo@sha256:{'0' * 64}")
+    pods["wrong-digest"] = pod("wrong-digest", containers=[wrong_digest], nodeName=FIRST_NODE)
+    for name, body in pods.items():
+        found = run_pod(server, body)
+        image_id = pick(found, "status.containerStatuses.0.imageID") or None
+        server.note(
+            name, [describe_outcome(found), image_id, pick(found, "spec.overhead.memory") if image_id else None]
+        )

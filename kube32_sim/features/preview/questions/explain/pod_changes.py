@@ -190,7 +190,7 @@ def _resize(scheduler: DryRunScheduler, request: ContainerRequest, pod: JsonObje
     """Return the pod as it would be admitted with another amount. A firmware's overhead depends on the pod's memory."""
     resized = request.with_amount(pod, amount)
     if scheduler.rules.firmware.sets_overhead and not scheduler.algorithm.follows_linux_kubelet:
-        set_overhead(resized, scheduler.rules.firmware.modules)
+        set_overhead(resized, scheduler.rules.firmware)
     return resized
 
 
