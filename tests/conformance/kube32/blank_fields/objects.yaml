@@ -145,4 +145,6 @@ objects:
   - { apiVersion: kube32.io/v1, kind: Checkpoint, spec: { podName: absent, action: Save } }
   - apiVersion: kube32.io/v1
     kind: FirmwareRollout
-    spec: { sha256: aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa }
+    spec:
+      sha256: aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa
+      nodeSelector: { ring: canary }

@@ -108,3 +108,10 @@ def test_module_on_a_real_board_gets_a_warning(passing_preview, image, options):
 
 def test_warning_about_a_module_on_a_card_says_that_the_node_has_none(passing_preview):
     assert "its Node reports no SD card" in passing_preview([board(ECHO)], [deployment("wasm://sd/app")])
+
+
+def test_cron_job_with_the_image_of_a_registry_is_a_no(preview_files):
+    template = {"spec": pod("nginx", restartPolicy="Never")["spec"]}
+    spec = {"schedule": "@daily", "jobTemplate": {"spec": {"template": template}}}
+    cron_job = {"apiVersion": "batch/v1", "kind": "CronJob", "metadata": {"name": "report"}, "spec": spec}
+    assert "ErrImagePull" in read_no(preview_files, [board(ECHO)], cron_job)
