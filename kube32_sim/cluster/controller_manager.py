@@ -60,6 +60,7 @@ def create_scheduler(options: ServeOptions, profile: Profile, store: Store) -> S
     )
     scheduler = build_scheduler(algorithm, options.reconcile_interval)
     scheduler.writes_sparse_status = profile.kubelet.writes_sparse_status
+    scheduler.unbinds_lost_pods = profile.traits.unbinds_lost_pods
     scheduler.keeps_tied_pods = profile.traits.keeps_tied_pods
     scheduler.reruns_finished_pods = profile.traits.reruns_finished_pods
     scheduler.follow(store)

@@ -84,6 +84,7 @@ class PreviewControlPlane:
             journal=Journal(clock),
         )
         self.scheduler = build_scheduler(spec.algorithm)
+        self.scheduler.unbinds_lost_pods = self._profile.traits.unbinds_lost_pods
         self.scheduler.keeps_tied_pods = self._profile.traits.keeps_tied_pods
         self.scheduler.reruns_finished_pods = self._profile.traits.reruns_finished_pods
         api = build_in_process_api(

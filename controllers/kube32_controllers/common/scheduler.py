@@ -162,6 +162,7 @@ class Scheduler(SweepingController):
         on_preemption: Called with a pod and its victims, just before they are evicted.
         preemptions: The history of each pending pod that has preempted others, by its UID.
         writes_sparse_status: The condition of an unschedulable pod has only the fields that kube32 writes.
+        unbinds_lost_pods: See `Traits`.
         keeps_tied_pods: See `Traits`.
         reruns_finished_pods: See `Traits`.
     """
@@ -179,6 +180,7 @@ class Scheduler(SweepingController):
         self.on_preemption: Callable[[PodInfo, list[JsonObject]], None] = lambda info, victims: None
         self.preemptions: dict[str, PreemptionHistory] = {}
         self.writes_sparse_status = False
+        self.unbinds_lost_pods = False
         self.keeps_tied_pods = False
         self.reruns_finished_pods = True
         self._interval = interval

@@ -3,7 +3,7 @@
 pod is created          bound in the same write, or stored as Unschedulable (`bind_on_create`)
 it mounts a claim       stored without a node, because the claim must be bound first (`claim_binding.py`)
 every pass              pending pods are tried again, oldest first (`_try_pending_pod`)
-its node is missing     unbound, so that it is scheduled again (`Kube32Scheduler`)
+its node is missing     unbound, so that it is scheduled again (`_plan_reclaim`)
 
 This module acts on the choice of a node. The choice itself is made by `kube32_sim.scheduler.kube32`.
 """
@@ -42,6 +42,15 @@ class BoardScheduler(Scheduler):
 
     resets_conditions = False
     """Whether binding a pending pod discards its earlier conditions."""
+
+    def __init__(self, algorithm: SchedulingAlgorithm, interval: float = 1.0) -> None:
+        super().__init__(algorithm, interval)
+        self._known_nodes: set[str] = set()
+
+    @property
+    def reclaims_pods(self) -> bool:
+        """Whether the pods of a node that does not exist are scheduled again, instead of being garbage-collected."""
+        return self.unbinds_lost_pods
 
     def bind_on_create(self, pod: JsonObject, now: str) -> None:
         """Set the node of a pod that is about to be stored, or mark the pod as unschedulable.
@@ -102,19 +111,11 @@ class BoardScheduler(Scheduler):
             return "the node does not exist"
         return self.algorithm.explain(self.cache.read_pod(pod), [self.cache.table.nodes[node]])[node] or None
 
-
-class Kube32Scheduler(BoardScheduler):
-    """The default scheduler. It also reclaims the pods of nodes that do not exist."""
-
-    resets_conditions = True
-
-    def __init__(self, algorithm: SchedulingAlgorithm, interval: float = 1.0) -> None:
-        super().__init__(algorithm, interval)
-        self._known_nodes: set[str] = set()
-
     def sweep(self, lister: Lister, now: float) -> Iterator[str | None]:
         """Yield the keys of the pending pods, and then those of the pods whose node is missing."""
         yield from super().sweep(lister, now)
+        if not self.reclaims_pods:
+            return
         # The cache omits finished pods, so also check the nodes of the previous pass, which may have only such pods.
         previous = self._known_nodes
         self._known_nodes = self.cache.collect_referenced_nodes()
@@ -125,7 +126,7 @@ class Kube32Scheduler(BoardScheduler):
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         pod = lister.get_by_key(PODS, key)
-        if pod is not None and pod["spec"].get("nodeName"):
+        if self.reclaims_pods and pod is not None and pod["spec"].get("nodeName"):
             return ReconcileResult(self._plan_reclaim(pod, format_rfc3339(now)))
         return super().reconcile(key, lister, now)
 
@@ -142,10 +143,7 @@ class Kube32Scheduler(BoardScheduler):
             return ()
         if not may_unbind(pod, keeps_tied_pods=self.keeps_tied_pods):
             return () if is_daemon_pod(pod) else plan_loss_of_readiness(pod, f"node {node} does not exist", now)
-        # kube32's message says why the pod, with its nodeName still set, fits on none of the existing nodes.
-        spec = self.cache.read_pod(pod).requirements.spec
-        pinned = replace(spec, request=spec.request._replace(node_name=node))
-        message = self.algorithm.decide(pinned).message
+        message = self._explain_missing_node(pod, node)
         unbound = build_unbound_pod(pod)
         condition = build_unschedulable_condition(
             message, self._get_failure_time(now), pod["metadata"].get("generation")
@@ -154,6 +152,25 @@ class Kube32Scheduler(BoardScheduler):
         cause = Cause(COMPONENT, "NodeGone", f"its node {node} does not exist", ObjectRef("Node", "", node))
         update = Update(PODS, pod["metadata"]["namespace"], unbound, subresource=UNBIND, cause=cause)
         return update, build_failed_scheduling_event(pod, message)
+
+    def _explain_missing_node(self, pod: JsonObject, node: str) -> str:
+        return f"node {node} does not exist"
+
+
+class Kube32Scheduler(BoardScheduler):
+    """The default scheduler."""
+
+    resets_conditions = True
+
+    @property
+    def reclaims_pods(self) -> bool:
+        return True
+
+    def _explain_missing_node(self, pod: JsonObject, node: str) -> str:
+        """Like kube32, say why the pod, with its nodeName still set, fits on none of the existing nodes."""
+        spec = self.cache.read_pod(pod).requirements.spec
+        pinned = replace(spec, request=spec.request._replace(node_name=node))
+        return self.algorithm.decide(pinned).message
 
 
 def build_scheduled_condition(now: str) -> JsonObject:

@@ -137,3 +137,25 @@ async def test_only_a_change_of_the_stored_scheduler_is_logged(
         "the store's scheduler changes from kestrel to kube32; to change it back, use --scheduler-profile kestrel",
         "the store's scheduler changes from kube32 to kestrel; to change it back, use --scheduler-profile kube32",
     ]
+
+
+@pytest.mark.parametrize("firmware", ["baseline", "0.2"])
+def test_pod_without_a_controller_leaves_a_deleted_board(firmware) -> None:
+    with Cluster(profile="kestrel", firmware=firmware, board="generic", clock="virtual") as cluster:
+        (before,) = cluster.wait_for(cluster.create(named_pod("p")), "condition=Ready")
+        lost = before["spec"]["nodeName"]
+        cluster.fault(lost, "stopped")
+        cluster.delete(f"node/{lost}")
+        cluster.advance("5m")
+        (after,) = cluster.wait_for("pod/p", "condition=Ready")
+    assert after["metadata"]["uid"] == before["metadata"]["uid"]
+    assert after["spec"]["nodeName"] != lost
+
+
+def test_pod_of_a_deleted_linux_node_is_deleted_as_in_kubernetes() -> None:
+    with Cluster(profile="kubernetes", scheduler_profile="kestrel", clock="virtual") as cluster:
+        (pod,) = cluster.wait_for(cluster.create(named_pod("p")), "condition=Ready")
+        cluster.fault(pod["spec"]["nodeName"], "stopped")
+        cluster.delete(f"node/{pod['spec']['nodeName']}")
+        cluster.advance("5m")
+        assert cluster.list("pods") == []
