@@ -18,6 +18,7 @@ from kube32_sim.cluster.python_api.outcomes import may_be_recreated
 from kube32_sim.cluster.python_api.single_object import NotAListError, call_with_single_object
 
 ROLLOUT_RESOURCES = (DEPLOYMENTS, DAEMONSETS, STATEFUL_SETS)
+_MAX_FIELD_LENGTH = 2000  # characters in a message; a ConfigMap can have a megabyte of data
 _PHASES = ("Pending", "Running", "Succeeded", "Failed", "Bound")
 _WAITING_REASONS = (
     "CrashLoopBackOff",
@@ -238,7 +239,7 @@ class _PredicateCondition:
         return bool(result)
 
     def describe(self, obj: JsonObject) -> str:
-        description = f"status is {json.dumps(obj.get('status'), default=repr)}"
+        description = _describe_content(obj)
         try:
             result = self._predicate(obj)
         except _UNSET_FIELD_ERRORS as error:
@@ -247,6 +248,21 @@ class _PredicateCondition:
             problem = f"{type(error).__name__}: {error}" if error.args else type(error).__name__
             return f"{problem}; {description}\n  raised at: {frame.filename}:{frame.lineno}"
         return f"the function returned None; {description}" if result is None else description
+
+
+def _describe_content(obj: JsonObject) -> str:
+    """Show an object's status or, if it has none, its other fields. Of a Secret, show only the keys."""
+    if obj.get("kind") == "Secret":
+        return f"data has the keys {json.dumps(sorted(obj.get('data') or ()))}"
+    if "status" in obj:
+        return f"status is {json.dumps(obj['status'], default=repr)}"
+    fields = {name: value for name, value in obj.items() if name not in ("apiVersion", "kind", "metadata")}
+    texts = (f"{name} is {json.dumps(value, default=repr, ensure_ascii=False)}" for name, value in fields.items())
+    return "; ".join(map(_shorten, texts)) or "the object has only metadata"
+
+
+def _shorten(text: str) -> str:
+    return text if len(text) <= _MAX_FIELD_LENGTH else f"{text[:_MAX_FIELD_LENGTH]}..."
 
 
 def _format_value(value: Any) -> str:

@@ -142,3 +142,19 @@ def test_function_for_a_type_can_use_its_object_as_a_dict(kube32: Kube32, functi
     kube32.create(named_pod("p"))
     (pod,) = kube32.wait_for("pods", function, timeout="1s")
     assert type(pod) is dict
+
+
+@pytest.mark.parametrize(
+    ("kind", "fields", "shown"),
+    [
+        ("ConfigMap", {"data": {"mode": "früh"}}, 'data is {"mode": "früh"}'),
+        ("ConfigMap", {"data": {"text": "x" * 5000}}, "xxx..."),
+        ("ConfigMap", {}, "the object has only metadata"),
+        ("Secret", {"stringData": {"password": "hunter2"}}, 'data has the keys ["password"]'),
+    ],
+)
+def test_failed_wait_shows_the_content_of_an_object_without_a_status(kube32: Kube32, kind, fields, shown) -> None:
+    obj = kube32.create({"apiVersion": "v1", "kind": kind, "metadata": {"name": "a"}, **fields})
+    with pytest.raises(TimeoutError) as caught:
+        kube32.wait_for(obj, lambda _: False, timeout="1s")
+    assert str(caught.value).endswith(shown)
