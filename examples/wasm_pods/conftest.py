@@ -13,12 +13,12 @@ def find_free_port(kind):
 
 
 @pytest.fixture
-def workers(kube32, tmp_path):
-    """Start the workers `desk` and `hall`, and return their programs by name once both are Ready."""
+def start_worker(kube32, tmp_path):
+    """Return a function that starts a worker. Under the name of a killed one, that is a reboot."""
     program = os.environ.get("KUBE32_BIN") or pytest.skip("set KUBE32_BIN to the path of kube32's host simulator")
-    workers = {}
-    for name in ("desk", "hall"):
-        workers[name] = kube32.start(
+
+    def start(name):
+        return kube32.start(
             program,
             *("--role", "worker", "--node-name", name),
             *("--join", kube32.url),  # Without it, the worker would look for a control plane on your network.
@@ -28,6 +28,14 @@ def workers(kube32, tmp_path):
             *("--psram", "8Mi"),  # A module with `_start` needs PSRAM.
             *("--lease-interval", 500),  # The cluster waits for a heartbeat before it skips much time.
         )
+
+    return start
+
+
+@pytest.fixture
+def workers(kube32, start_worker):
+    """Start the workers `desk` and `hall`, and return their programs by name once both are Ready."""
+    workers = {name: start_worker(name) for name in ("desk", "hall")}
     for name in workers:
         kube32.wait_for(f"node/{name}", "condition=Ready")
     yield workers

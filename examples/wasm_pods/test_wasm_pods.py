@@ -45,3 +45,17 @@ def test_module_runs_and_a_pod_leaves_a_lost_worker(kube32, workers):
     [pod] = kube32.list("pods", labels="app=echo")
     assert pod["spec"]["nodeName"] != lost
     kube32.wait_for(pod, "condition=Ready")
+
+
+def test_pod_restarts_after_a_power_cut(kube32, workers, start_worker):
+    kube32.apply(DEPLOYMENT)
+    [pod] = kube32.wait_for("pods", "condition=Ready", labels="app=echo")
+    name = pod["spec"]["nodeName"]
+
+    workers[name].kill()
+    rebooted = start_worker(name)
+
+    # The pod stays Ready while its worker is off, so wait for the restart first.
+    kube32.wait_for(pod, "jsonpath={.status.containerStatuses[0].restartCount}=1", timeout="30s")
+    kube32.wait_for(pod, "condition=Ready")
+    rebooted.kill()

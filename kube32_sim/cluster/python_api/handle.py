@@ -7,7 +7,7 @@ from collections.abc import Callable, Coroutine, Mapping, Sequence
 from contextlib import AbstractContextManager
 from contextvars import copy_context
 from functools import partial, wraps
-from os import PathLike
+from os import PathLike, fspath
 from typing import TYPE_CHECKING, Any, Concatenate, NoReturn, Protocol, Unpack, cast, overload
 
 from kube32_sim.apimachinery.clock import process
@@ -235,6 +235,7 @@ class _Handle:
     ) -> Program:
         __tracebackhide__ = True
         try:
+            _check_command_line(source, args)
             program = None
             if isinstance(source, str | PathLike) and self._running.start_executable is not None:
                 program = self._running.start_executable(source, args, env, check=check)
@@ -252,6 +253,21 @@ class _Handle:
                 f"`{process.SETTING}` in pytest's settings, and choose no other clock in a marker"
             )
         return process.installed
+
+
+def _check_command_line(source: object, args: Sequence[object]) -> None:
+    """Raise a TypeError that shows the right call if a command is written as for `subprocess`, in a list."""
+    words = (source, *args)
+    if callable(source) or not any(isinstance(word, list | tuple) for word in words):
+        return  # A function can take a list as an argument.
+    flat = [item for word in words for item in (word if isinstance(word, list | tuple) else [word])]
+    if flat and flat[0] in (sys.executable, "python", "python3"):
+        del flat[0]  # `start` chooses the interpreter of a script by itself.
+    call = ", ".join(repr(fspath(word) if isinstance(word, PathLike) else word) for word in flat)
+    raise UsageTypeError(
+        f"start() takes each word of a command as an argument of its own, and no list; write start({call}), "
+        "or unpack the list with *"
+    )
 
 
 class AsyncKube32(_Handle):
@@ -338,6 +354,7 @@ class Kube32(_Handle):
                 ends a thread always does.
 
         Raises:
+            TypeError: A process's command line, or a part of it, is in a list.
             ValueError: The cluster is on another clock, the program does not exist or cannot run, or a function
                 is given `env`.
         """

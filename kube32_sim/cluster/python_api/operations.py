@@ -470,7 +470,7 @@ class ClusterOperations:
 
         A pod fault happens once, and is `crash`, `oom` or `evict`. A node fault lasts until you call `heal`:
 
-        - `stopped` powers the node off.
+        - `stopped` powers the node off. A kubelet that is not simulated is only cut off, so kill its program instead.
         - `partitioned` leaves the node running, but cuts it off from the API server.
         - `flapping` partitions the node for 20 seconds, connects it for as long, and repeats that.
         - `brownout` resets the node repeatedly.

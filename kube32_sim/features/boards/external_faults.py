@@ -11,7 +11,12 @@ from kube32_sim.apimachinery.meta import get_annotations, get_nested
 from kube32_sim.apimachinery.paths import Endpoint, RequestTarget
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.caches import memoize_short_strings
-from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, find_fault_obstacle, has_simulated_kubelet
+from kube32_sim.apis.core.node_state import (
+    LEASE_NAMESPACE,
+    find_fault_obstacle,
+    has_kube32_kubelet,
+    has_simulated_kubelet,
+)
 from kube32_sim.apis.sim.annotations import FAULT, FAULT_PERIOD, get_node_fault, parse_fault
 from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext, read_body
 from kube32_sim.apiserver.endpoints.verbs import READ_VERBS
@@ -25,7 +30,7 @@ SenderFinder = Callable[[Store, RequestContext], Awaitable[str]]
 
 
 class NodeFaultHook(KindHook):
-    """Hook that rejects the faults that a node's kubelet cannot carry out, and warns if the scheduler ignores one."""
+    """Hook that rejects the faults that a node's kubelet cannot carry out, and warns about a partial effect."""
 
     resources = (NODES,)
 
@@ -47,6 +52,12 @@ class NodeFaultHook(KindHook):
         if fault is not None and (reason := find_fault_obstacle(write.obj, fault)):
             cause = errors.invalid_value(f"metadata.annotations[{FAULT}]", text, reason)
             raise errors.invalid("", "Node", write.request.name, [cause])
+        if fault is not None and fault.kind == "stopped" and has_kube32_kubelet(write.obj):
+            write.warnings.append(
+                f"node {write.request.name} has kube32's own kubelet, which the fault stopped only cuts off, so its "
+                "pods keep running and will not restart; for a power cut, kill its program and start it again, or "
+                "else use the fault partitioned"
+            )
         if self._ignores_pressure and text.endswith("-pressure"):
             write.warnings.append(
                 "kube32 does not taint a node under pressure, so pods are still scheduled to it, and may be rejected "

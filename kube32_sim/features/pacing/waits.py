@@ -8,9 +8,11 @@ from kube32_sim.apimachinery.clock.ticking import TickingClock
 from kube32_sim.apimachinery.clock.timestamps import MAX_TIME, round_to_micros
 from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.features.pacing.programs import MIN_QUIET, RECENT_SECONDS, OtherPrograms
+from kube32_sim.features.pacing.real_workers import has_busy_worker
 
 MAX_SPEEDUP = 20.0  # simulated seconds per real second while other programs follow; they react in about 50 ms
 MAX_REAL_WAIT = 60.0  # real seconds for which a wait on a ticking clock gives other programs time to act
+MAX_WORKER_SECONDS = 60.0  # for which real workers hold one wait to real speed; a pod may never become ready
 RESERVED_SHARE = 1 / 6  # simulated seconds that are kept back for each real second that other programs have left
 UNHURRIED_SECONDS = 5.0  # the end of a wait on a virtual clock, which passes in real time while local programs run
 EXPIRY_MARGIN = 0.001  # seconds before a node's expiry at which the clock waits for evidence
@@ -47,6 +49,8 @@ class WaitPacer:
         self._has_skipped = False
         self._must_find_new_code = isinstance(clock, TickingClock) and programs.reaction_time > 0
         self._awaits_startup = False
+        self._awaits_worker = False
+        self._worker_seconds_left = MAX_WORKER_SECONDS
         self._read_uptime = programs.kubelets.read_uptime
         self._driver = ClockDriver(clock, skip_idle=skip_idle)
         self._driver.set_ceiling(clock.now())  # A fast clock could pass the timeout before the first step.
@@ -80,6 +84,7 @@ class WaitPacer:
         step_start = self._read_uptime()
         is_held = isinstance(clock, VirtualClock) and programs.needs_real_time
         if isinstance(clock, TickingClock):
+            self._awaits_worker = self._worker_seconds_left > 0 and has_busy_worker(programs.store, programs.kubelets)
             has_time_left = await self._step_ticking_clock(clock)
         else:
             if isinstance(clock, VirtualClock):
@@ -88,6 +93,7 @@ class WaitPacer:
             has_time_left = await self._driver.step(self._until)
         seconds = self._read_uptime() - step_start
         self.held_seconds += seconds if is_held else 0.0
+        self._worker_seconds_left -= seconds if self._awaits_worker else 0.0
         if not self._has_skipped and self.elapsed > self.real_elapsed + MIN_QUIET:
             self._has_skipped = True
             programs.note_skip()
@@ -114,7 +120,7 @@ class WaitPacer:
         limit = round_to_micros(min(self._until - real_time_left * RESERVED_SHARE, expiry - EXPIRY_MARGIN))
         has_work = not self._skip_idle or clock.has_work_due(limit)
         if now < limit and (has_work or not real_time_left):
-            speed = self._get_speed_limit() if has_work or self._programs.needs_real_time else inf
+            speed = self._get_speed_limit() if has_work or self._needs_real_time() else inf
             if real_time_left and not self._skip_idle:
                 # Heartbeats are always due in such a wait, so it would use up its timeout at once. A kubelet script
                 # that is still starting would then find that the pods of its node have been evicted.
@@ -149,9 +155,12 @@ class WaitPacer:
         self.waited_for = program or self.waited_for
         return seconds if program else 0.0
 
+    def _needs_real_time(self) -> bool:
+        return self._awaits_worker or self._programs.needs_real_time
+
     def _get_speed_limit(self) -> float:
         """Return the most simulated seconds that may pass per real second."""
-        if self._programs.needs_real_time:
+        if self._needs_real_time():
             return 1.0
         if self._programs.is_following:
             return MAX_SPEEDUP

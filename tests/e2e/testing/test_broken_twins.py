@@ -461,6 +461,14 @@ WASM_TWINS = [
         new='tolerations: [{operator: Exists}]\n      containers: [{name: main, image: "wasm://embedded/echo"',
         fails_at='assert pod["spec"]["nodeName"] != lost',
     ),
+    Twin(
+        write_project=write_wasm_project,
+        test="test_pod_restarts_after_a_power_cut",
+        mistake="worker-returns-under-another-name",
+        old="rebooted = start_worker(name)",
+        new='rebooted = start_worker("attic")',
+        fails_at='kube32.wait_for(pod, "jsonpath=',
+    ),
 ]
 
 

@@ -56,11 +56,33 @@ def test_pins(kube32, workers):
     assert matching({"status": {"phase": "Failed"}}) not in kube32.list("pods")
 """
 
+SLOW_PODS = """
+import yaml
+from test_wasm_pods import DEPLOYMENT, JOB
+
+def test_rollout(kube32, workers):
+    deployment = yaml.safe_load(DEPLOYMENT)
+    deployment["spec"]["progressDeadlineSeconds"] = 60
+    probe = {"httpGet": {"port": 80}, "initialDelaySeconds": 5, "periodSeconds": 1}
+    deployment["spec"]["template"]["spec"]["containers"][0]["readinessProbe"] = probe
+    kube32.apply(deployment)
+    kube32.wait_for("deployment/echo", "rollout")
+
+def test_job(kube32, workers):
+    job = yaml.safe_load(JOB)
+    job["spec"] |= {"completions": 3, "activeDeadlineSeconds": 60}
+    kube32.apply(job)
+    kube32.wait_for("job/hello", "condition=Complete")
+"""
+
 
 @pytest.mark.parametrize("strict", ["false", "true"], ids=["default", "strict"])
 def test_example_passes_without_a_warning(suite: Suite, pytester: pytest.Pytester, strict: str) -> None:
     write_wasm_project(suite)
-    run_with_real_workers(pytester, f"-okube32_strict={strict}").assert_outcomes(passed=1, warnings=0)
+    counts_restarts = read_firmware(find_program()) != "baseline"
+    selection = [] if counts_restarts else ["-k", "not power_cut"]
+    result = run_with_real_workers(pytester, f"-okube32_strict={strict}", *selection)
+    result.assert_outcomes(passed=2 if counts_restarts else 1, warnings=0)
 
 
 def test_drain_empties_a_worker(suite: Suite, pytester: pytest.Pytester) -> None:
@@ -76,3 +98,9 @@ def test_worker_gets_only_the_pins_that_it_can_grant(suite: Suite, pytester: pyt
     write_wasm_project(suite)
     suite.write(test_pins=PINS)
     run_with_real_workers(pytester, "test_pins.py", f"-okube32_strict={strict}").assert_outcomes(passed=1)
+
+
+def test_healthy_pods_meet_their_deadlines(suite: Suite, pytester: pytest.Pytester) -> None:
+    write_wasm_project(suite)
+    suite.write(test_slow_pods=SLOW_PODS)
+    run_with_real_workers(pytester, "test_slow_pods.py").assert_outcomes(passed=2)

@@ -204,3 +204,21 @@ def test_invalid_nodes_option_shows_a_form_that_works() -> None:
 def test_positional_argument_of_cluster_must_be_options() -> None:
     with pytest.raises(TypeError, match=r"use keywords, as in Cluster\(nodes=3\)"):
         Cluster(0)
+
+
+@pytest.mark.parametrize(
+    ("arguments", "call"),
+    [
+        ([["./worker", "--port", 1]], "start('./worker', '--port', 1)"),
+        ([Path("worker"), ("--role", "worker")], "start('worker', '--role', 'worker')"),
+        ([["python", "kubelet.py"], "url"], "start('kubelet.py', 'url')"),
+    ],
+)
+def test_start_shows_the_right_call_for_a_command_in_a_list(kube32: Kube32, arguments, call: str) -> None:
+    with pytest.raises(TypeError, match=re.escape(f"write {call}, or unpack")):
+        kube32.start(*arguments)
+
+
+def test_start_lets_a_function_take_a_list(kube32: Kube32) -> None:
+    with pytest.raises(ValueError, match="needs the shared clock"):  # This check comes after that of the arguments.
+        kube32.start(print, ["a"])
