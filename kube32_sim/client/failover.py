@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, Self
 
 from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import Client, UnreachableError, WatchEvent
 
 if TYPE_CHECKING:
@@ -148,6 +149,9 @@ class FailoverClient:
     update = _with_failover(Client.update)
     patch = _with_failover(Client.patch)
     delete = _with_failover(Client.delete)
+
+    async def request(self, method: str, path: str) -> JsonObject:
+        return await self._call(lambda client: client.request(method, path), is_read=method == "GET")
 
     @asynccontextmanager
     async def watch(self, *args: Any, **kwargs: Any) -> AsyncIterator[AsyncIterator[WatchEvent]]:

@@ -29,12 +29,14 @@ from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.options import (
     BASELINE,
     DEFAULT_KUBELET_RULES,
+    FIRMWARES,
     RENEWALS_PER_LEASE,
     CommandError,
     Firmware,
     HeartbeatConfig,
     KubeletRules,
 )
+from kube32_sim.options.releases import find_server_firmware
 from kube32_sim.storage.logs import LogStore
 
 START_INTERVAL = 0.003  # seconds between kubelet starts, to spread out registrations
@@ -156,8 +158,11 @@ async def run_kubelets(
     rules: KubeletRules = DEFAULT_KUBELET_RULES,
     *,
     allow_real_cluster: bool = False,
+    takes_server_firmware: bool = False,
 ) -> None:
     """Run kubelets over HTTP until cancelled, retrying and failing over among the replicas in `servers`.
+
+    With `takes_server_firmware`, the firmware of `rules` applies only if the server shows none.
 
     Raises:
         CommandError: A server is not kube32-sim, and `allow_real_cluster` is not set.
@@ -175,7 +180,11 @@ async def run_kubelets(
     async with _connect(create_client, servers, clock, heartbeat_config) as client:
         urls = ", ".join(access.server for access in servers)
         log.info("starting %s nodes for the API server at %s: %s", type_name, urls, _format_name_range(names))
-        if server_clock := await _wait_for_server(client, clock):
+        server_clock = await _wait_for_server(client, clock)
+        if takes_server_firmware and (firmware := await _read_firmware(client, server_clock)):
+            log.info("using the server's firmware, %s", firmware.name)
+            rules = rules._replace(firmware=firmware)
+        if server_clock:
             _warn_about_server(server_clock, rules.firmware)
             options = json.loads(get_annotations(server_clock).get(PREVIEW_OPTIONS_ANNOTATION, "{}"))
             rules = rules._replace(writes_sparse_status=options.get("strict", False))
@@ -230,7 +239,7 @@ def _log_unregistered(kubelets: Sequence[Kubelet]) -> None:
 
 def _connect(
     create_client: Callable[..., HttpClient], servers: Sequence[Access], clock: Clock, heartbeat_config: HeartbeatConfig
-) -> AbstractAsyncContextManager[Client]:
+) -> AbstractAsyncContextManager[HttpClient | FailoverClient]:
     """Return an HTTP client for one API server, or a failover client for several replicas.
 
     With several replicas, a request times out early enough to renew the Lease on another replica.
@@ -250,6 +259,17 @@ async def _wait_for_server(client: Client, clock: Clock) -> JsonObject | None:
             return None
         except UnreachableError:  # The client has logged this.
             await clock.sleep(INITIAL_RETRY_DELAY)
+
+
+async def _read_firmware(client: HttpClient | FailoverClient, server_clock: JsonObject | None) -> Firmware | None:
+    """Return the release that the server has. Without a Clock that this user may read, ask for the server's version."""
+    if server_clock:
+        return FIRMWARES.get(get_labels(server_clock).get(FIRMWARE_LABEL, ""))
+    try:
+        version = await client.request("GET", "/version")
+    except ApiError, UnreachableError:
+        return None
+    return find_server_firmware(str(version.get("kube32Version")))
 
 
 def _warn_about_server(clock: JsonObject, firmware: Firmware) -> None:

@@ -62,12 +62,12 @@ def find_fault_obstacle(node: JsonObject, fault: NodeFault) -> str:
             "it is a board, and kube32's kubelet neither evicts pods nor shuts down gracefully; use a Linux node, "
             "or use --profile kubernetes"
         )
-    if fault.kind in BOARD_FAULT_KINDS and not (reports_free_resources(node) or _asks_for_board_type(node)):
+    if fault.kind in BOARD_FAULT_KINDS and not (reports_free_resources(node) or asks_for_board_type(node)):
         return "it is a Linux node, which has no firmware to update; use a simulated board"
     return ""
 
 
-def _asks_for_board_type(node: JsonObject) -> bool:
+def asks_for_board_type(node: JsonObject) -> bool:
     """Return whether a Node names a type of board. It has no other sign of that until its kubelet has first run."""
     text = get_runs_as(node)
     return text is not None and text != "linux" and not text.lstrip().startswith("{")

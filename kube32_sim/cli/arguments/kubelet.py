@@ -38,7 +38,7 @@ def add_parser(commands: Commands) -> None:
         default_text=DEFAULT_PROFILE,
     )
     add_flag(parser, "profile", profile)
-    firmware = SERVE_OPTIONS["firmware"]._replace(default_text="baseline; should match the server's --firmware")
+    firmware = SERVE_OPTIONS["firmware"]._replace(default_text="the server's")
     add_flag(parser, "firmware", firmware)
     parser.add_argument(
         "--allow-real-cluster",

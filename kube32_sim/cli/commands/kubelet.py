@@ -57,7 +57,14 @@ def _build_kubelet_runner(parsed: argparse.Namespace) -> Work:
         from kube32_sim.kubelet.process import run_kubelets
 
         await run_kubelets(
-            servers, names, board, options.heartbeat, node_types, rules, allow_real_cluster=parsed.allow_real_cluster
+            servers,
+            names,
+            board,
+            options.heartbeat,
+            node_types,
+            rules,
+            allow_real_cluster=parsed.allow_real_cluster,
+            takes_server_firmware=parsed.firmware is None and options.traits.has_firmware,
         )
 
     return run_all_kubelets

@@ -11,14 +11,16 @@ from kube32_sim.apis.core.node_state import get_runs_as
 from kube32_sim.client.kubeconfig import find_access
 from kube32_sim.client.manifests import Manifest, read_manifests
 from kube32_sim.client.references import DEFAULT_NAMESPACE
+from kube32_sim.features.boards.releases import Detection
 from kube32_sim.features.preview.scheduling.profiles import choose_preview_profile, detect_profile, find_strict_conflict
 from kube32_sim.features.preview.source.reading import add_board_types, assume_pod_limits, read_cluster, read_file
-from kube32_sim.features.preview.source.release import NEWEST_FIRMWARE, Detection, detect_firmware
+from kube32_sim.features.preview.source.release import detect_firmware
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Kind
 from kube32_sim.options import OptionError, ServeOptions, get_firmware
 from kube32_sim.options.nodes import LINUX
 from kube32_sim.options.profiles import ProfileChoice, choose_profile
+from kube32_sim.options.releases import NEWEST_FIRMWARE
 
 STARTUP_SECONDS = 2.0  # simulated, until new nodes accept pods
 _NODE_COUNTS = re.compile(r"-?\d+|[^/]*=[^/]*")

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from aiohttp import web
 
 from kube32_sim.apimachinery.group_resources import LEASES, NODES, PODS
-from kube32_sim.apimachinery.meta import find_condition, get_annotations, get_nested
+from kube32_sim.apimachinery.meta import find_condition, get_nested
 from kube32_sim.apimachinery.paths import Endpoint, RequestTarget
 from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.types import JsonObject
@@ -24,13 +24,12 @@ from kube32_sim.apis.core.node_state import (
     reports_free_resources,
 )
 from kube32_sim.apis.core.pod.state import is_finished
-from kube32_sim.apis.kube32 import FIRMWARE_VERSION
 from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext
 from kube32_sim.apiserver.endpoints.responses import build_warning_header
 from kube32_sim.apiserver.endpoints.verbs import READ_VERBS
 from kube32_sim.client.runtime.controller import Emit
 from kube32_sim.features.boards.external_faults import get_object_name, read_field
-from kube32_sim.options import FIRMWARES
+from kube32_sim.features.boards.releases import detect_from_nodes
 from kube32_sim.scheduler.kube32.model import compute_pod_request, index_amounts_by_name
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
@@ -137,11 +136,12 @@ class OvercommitDetector:
 
 
 def _describe_newer_firmware(node: JsonObject) -> str:
-    release = ".".join(get_annotations(node).get(FIRMWARE_VERSION, "").split(".")[:2])
-    firmware = release if release in FIRMWARES else "0.1"
+    detection = detect_from_nodes([node])
+    assert detection is not None  # The caller has seen the annotation.
     return (
         f"the annotation {MEMORY_FREE_ANNOTATION} shows that this board runs kube32 0.1 or later, but the server "
-        f"simulates an earlier version, which fits more pods on a board; start the server with --firmware {firmware}"
+        f"simulates an earlier version, which fits more pods on a board; start the server with "
+        f"--firmware {detection.firmware.name}"
     )
 
 

@@ -177,7 +177,7 @@ def test_kubelet_runs_its_own_firmware_and_names_that_of_the_server(tmp_path: Pa
 @pytest.mark.parametrize("strict", [False, True])
 def test_kubelets_of_release_0_2_run_and_replace_its_workloads(tmp_path: Path, strict: bool) -> None:
     with Cluster(firmware="0.2", strict=strict, nodes=0) as cluster:
-        options = ("--name", "board", "--count", "2", "--firmware", "0.2", "--server", cluster.url)
+        options = ("--name", "board", "--count", "2", "--server", cluster.url)
         with running_kubelets(tmp_path, *options):
             until(lambda: len(cluster.list("nodes")) == 2, "the boards have registered")
             cluster.apply(APP)

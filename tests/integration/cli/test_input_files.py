@@ -72,6 +72,24 @@ def test_preview_refuses_a_node_with_a_lowercase_kind(tmp_path: Path, run_cli: R
     assert 'no matches for kind "node" in version "v1"; did you mean Node in v1?' in result.stderr
 
 
+@pytest.mark.parametrize("kind", ["node", "Nod", "Machine"])
+def test_preview_refuses_an_exported_node_with_a_mistyped_kind(tmp_path: Path, run_cli: RunCommand, kind: str) -> None:
+    exported = (
+        f"apiVersion: v1\nkind: {kind}\nmetadata: {{name: b, uid: b}}\nstatus: {{allocatable: {{memory: 1Mi}}}}\n"
+    )
+    result = preview_on(f"{NODE}---\n{exported}", tmp_path, run_cli)
+    assert result.exit_code == 1
+    assert f'no matches for kind "{kind}"' in result.stderr
+
+
+def test_preview_accepts_an_exported_kind_of_a_later_kubernetes(tmp_path: Path, run_cli: RunCommand) -> None:
+    result = preview_on(
+        f"{NODE}---\napiVersion: v1\nkind: NodePool\nmetadata: {{name: b, uid: b}}\n", tmp_path, run_cli
+    )
+    assert result.exit_code == 0
+    assert "NodePool" not in result.stderr
+
+
 def test_preview_warns_about_another_misspelled_kind(tmp_path: Path, run_cli: RunCommand) -> None:
     result = preview_on(f"{NODE}---\napiVersion: v1\nkind: pod\nmetadata: {{name: b}}\n", tmp_path, run_cli)
     assert 'no matches for kind "pod"' in result.stdout + result.stderr

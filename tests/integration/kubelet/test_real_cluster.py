@@ -2,6 +2,8 @@
 
 import asyncio
 
+import pytest
+
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.util.tasks import cancel_and_wait
 from kube32_sim.client.http import HttpClient
@@ -32,3 +34,21 @@ async def test_kubelet_does_not_crash_if_its_new_node_has_no_resource_version(mo
         finally:
             await cancel_and_wait(kubelets)
     assert "crashed" not in caplog.text
+
+
+@pytest.mark.parametrize("can_read_clock", [True, False])
+@pytest.mark.parametrize(("firmware", "version"), [("0.2", "0.2.0"), ("baseline", "0.0.0")])
+async def test_kubelet_takes_the_firmware_of_its_server(caplog, can_read_clock, firmware, version):
+    caplog.set_level("INFO")
+    async with Cluster(nodes=0, firmware=firmware) as cluster:
+        if not can_read_clock:
+            await cluster.api_fault("get", "clocks", 403)
+        work = run_kubelets([Access(cluster.url)], ["desk"], "generic", HeartbeatConfig(), takes_server_firmware=True)
+        kubelets = asyncio.create_task(work)
+        try:
+            await eventually(lambda: "registered: desk" in caplog.text, "the node is registered")
+            node = await cluster.get("node/desk")
+        finally:
+            await cancel_and_wait(kubelets)
+    assert node["metadata"]["annotations"]["kube32.io/firmware-version"] == version
+    assert "to match the server" not in caplog.text

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 
 from kube32_sim.apimachinery.meta import get_name, get_namespaced_name, get_revision
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.node_state import reports_free_resources
+from kube32_sim.apis.core.node_state import asks_for_board_type, reports_free_resources
 from kube32_sim.features.preview.results import CandidatePod
 from kube32_sim.features.preview.scheduling.dry_run import BoundPod, DryRunScheduler
 from kube32_sim.features.preview.scheduling.kestrel_input import load_kestrel
@@ -60,7 +60,7 @@ def choose_preview_profile(state: ClusterState, scheduler: str) -> ProfileChoice
 
 def detect_profile(nodes: Sequence[JsonObject]) -> tuple[str, str]:
     """Return a scheduler profile and the reason for it: kube32 if any node is a board, or else kubernetes."""
-    if any(map(reports_free_resources, nodes)):
+    if any(reports_free_resources(node) or asks_for_board_type(node) for node in nodes):
         return Kube32Algorithm.name, "the cluster has kube32 boards"
     return KubernetesAlgorithm.name, "the cluster has no kube32 boards"
 

@@ -39,6 +39,7 @@ from kube32_sim.features.preview.warnings import Kind, Warnings
 from kube32_sim.features.snapshot.foreign_modules import ModuleCollector
 from kube32_sim.features.snapshot.reader import read_snapshot
 from kube32_sim.options.profiles import choose_profile
+from kube32_sim.options.releases import find_server_firmware
 from kube32_sim.storage.gc_pause import pause_gc
 
 if TYPE_CHECKING:
@@ -200,6 +201,8 @@ async def read_cluster(
             options = read_options(clock)
             is_real_kube32 = kube32.GROUP in versions and sim.GROUP not in versions
             release = await _read_release(client) if is_real_kube32 else None
+            has_unknown_release = is_real_kube32 and find_server_firmware(release or "") is None
+            serves_stateful_sets = has_unknown_release and await _discover_stateful_sets(client)
             # Strict kubelets check each pod's WebAssembly module, which is stored in a Blob.
             loads_modules = strict or options.get("strict")
             if loads_modules:
@@ -223,6 +226,7 @@ async def read_cluster(
         server_profile=choose_profile(system, settings.get(sim.SCHEDULER_LABEL)) if system else None,
         server_options=options,
         server_release=release,
+        serves_stateful_sets=serves_stateful_sets,
     )
 
 
@@ -284,6 +288,15 @@ async def _read_release(client: HttpClient) -> str | None:
         _raise_unless_refused(error, "the version")
         return None
     return release if isinstance(release, str) else None
+
+
+async def _discover_stateful_sets(client: HttpClient) -> bool:
+    try:
+        discovery = await client.request("GET", "/apis/apps/v1")
+    except ApiError as error:
+        _raise_unless_refused(error, "the resources of apps/v1")
+        return False
+    return any(entry["name"] == "statefulsets" for entry in discovery.get("resources") or ())
 
 
 async def _read_clock(client: HttpClient, versions: Mapping[str, Sequence[str]], *, has_profile: bool) -> JsonObject:
@@ -438,10 +451,17 @@ def add_board_types(state: ClusterState, board_file: Path) -> ClusterState:
 
 
 def _has_misspelled_kind(manifest: Manifest) -> bool:
-    """Return whether a handwritten object has an unknown kind. One with a UID comes from a server that knew it."""
-    if "uid" in manifest.obj["metadata"] or is_custom_group(manifest.group):
+    """Return whether an object has an unknown kind. One with a UID comes from a server that knew it, except a Node."""
+    if is_custom_group(manifest.group) or manifest.kind in _list_builtin_kinds():
         return False
-    return manifest.kind not in _list_builtin_kinds()
+    return "uid" not in manifest.obj["metadata"] or _is_meant_as_node(manifest)
+
+
+def _is_meant_as_node(manifest: Manifest) -> bool:
+    """Return whether an object is a Node, even if its kind is mistyped. No other built-in kind has such a status."""
+    status = manifest.obj.get("status")
+    has_node_status = isinstance(status, dict) and not status.keys().isdisjoint(("allocatable", "nodeInfo"))
+    return manifest.kind.lower() in ("node", "nodes") or (has_node_status and not is_custom_group(manifest.group))
 
 
 @cache
@@ -463,7 +483,7 @@ class _FileCollector(StateBuilder):
         try:
             self._add(manifest)
         except PreviewError as error:
-            if manifest.kind.lower() in ("node", "nodes"):
+            if _is_meant_as_node(manifest):
                 self.problems.append(str(error))
             else:
                 _warn_about_ignored(self.warnings, manifest, error)

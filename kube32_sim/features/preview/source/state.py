@@ -29,6 +29,7 @@ class ClusterState:
         server_profile: The system and scheduler of the simulator that the state was read from, if any.
         server_options: Its other settings as `ServeOptions` keywords.
         server_release: The `kube32Version` of a real kube32's API server, if it has one.
+        serves_stateful_sets: That names no release, but the server's discovery lists StatefulSets.
     """
 
     nodes: Sequence[JsonObject]
@@ -44,6 +45,7 @@ class ClusterState:
     server_options: JsonObject = field(default_factory=dict)
     scheduler_config: ConfigDocument | None = None
     server_release: str | None = None
+    serves_stateful_sets: bool = False
 
     @property
     def server_system(self) -> str | None:

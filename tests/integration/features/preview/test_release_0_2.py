@@ -10,7 +10,7 @@ from kube32_sim.client.http import HttpClient
 from tests.integration.features.preview.acting.scenarios import CONTROL_PLANE, HOSTNAME, WASM_IMAGE
 from tests.integration.features.preview.exports import write_export
 from tests.integration.features.preview.helpers import autoscaler, budget, nodes_of, status_of
-from tests.support import objects
+from tests.support import objects, real_kube32
 
 TAINT = {"key": "battery", "value": "low", "effect": "NoSchedule"}
 RELEASE = ("--firmware", "0.2")
@@ -30,6 +30,11 @@ def board(name, version="0.2.0", *, labels=None, memory="1400Ki", **spec):
     node = objects.node(name, metadata=metadata, capacity=amounts, allocatable=dict(amounts))
     node["status"]["images"] = [{"names": ["embedded/echo"]}]
     return objects.with_kind("Node", {**node, "spec": spec})
+
+
+def without_storage(node):
+    del node["metadata"]["annotations"]["kube32.io/storage-medium"]
+    return node
 
 
 def workload(kind="Deployment", replicas=1, *, cpu="10m", memory="16Ki", image=WASM_IMAGE, **spec):
@@ -66,8 +71,10 @@ def preview_app(tmp_path, run_cli):
         ([board("a"), board("b", "0.1.0", labels={CONTROL_PLANE: ""})], "0.1 because node b runs kube32 0.1.0"),
         ([board("a", "v2.0.0"), board("b")], "0.2 because node b runs kube32 0.2.0"),
         ([board("a", "v2.0.0", labels={CONTROL_PLANE: ""}), board("b")], "0.2 because node b runs kube32 0.2.0"),
-        ([board("a", "v2.0.0")], "0.1 because node a has the annotation kube32.io/memory-free"),
-        ([board("a", "0.20.0")], "0.1 because node a has the annotation kube32.io/memory-free"),
+        ([board("a", "unknown")], "0.2 because node a has the annotation kube32.io/storage-medium"),
+        ([board("a", "v2.0.0")], "0.2 because node a has the annotation kube32.io/storage-medium"),
+        ([without_storage(board("a", "unknown"))], "0.1 because node a has the annotation kube32.io/memory-free"),
+        ([without_storage(board("a", "0.20.0"))], "0.1 because node a has the annotation kube32.io/memory-free"),
     ],
 )
 def test_release_of_a_file_is_that_of_its_control_plane_or_oldest_board(passing_preview, nodes, choice):
@@ -76,7 +83,11 @@ def test_release_of_a_file_is_that_of_its_control_plane_or_oldest_board(passing_
 
 @pytest.mark.parametrize(
     ("nodes", "used"),
-    [([board("a", "0.3.0")], "0.1"), ([board("a", "0.3.0", labels={CONTROL_PLANE: ""}), board("b")], "0.2")],
+    [
+        ([without_storage(board("a", "0.3.0"))], "0.1"),
+        ([board("a", "0.3.0")], "0.2"),
+        ([board("a", "0.3.0", labels={CONTROL_PLANE: ""}), board("b")], "0.2"),
+    ],
 )
 def test_file_of_a_newer_release_gets_a_warning(passing_preview, nodes, used):
     assert f"does not know (0.3.0), so it uses the rules of {used}; " in passing_preview(nodes, [workload()])
@@ -113,6 +124,18 @@ def test_release_of_a_server_outranks_that_of_its_boards(preview_app, monkeypatc
         result = preview_app(workload(), "--server", cluster.url)
     assert f"Using --firmware {choice}\n" in result.stderr
     assert (f"the cluster runs kube32 {release}, but the newest rules" in result.stderr) == warns
+
+
+@pytest.mark.parametrize(
+    ("kinds", "choice"),
+    [(["StatefulSet"], "0.2 because the server has StatefulSets"), (["Deployment"], "0.1 because node a has the")],
+)
+def test_server_without_a_version_is_recognized_by_its_discovery(preview_app, kinds, choice):
+    workloads = [real_kube32.store(real_kube32.build_workload(kind, "old", replicas=0)) for kind in kinds]
+    device, pod = real_kube32.build_device_with_driver()
+    pod["spec"]["nodeName"] = device["spec"]["nodeName"] = "a"
+    with real_kube32.serve_objects([without_storage(board("a", "unknown")), device, pod, *workloads]) as url:
+        assert f"Using --firmware {choice}" in preview_app(workload(), "--server", url).stderr
 
 
 def test_snapshot_and_export_of_a_simulator_keep_its_firmware(preview_app, run_cli, tmp_path):
