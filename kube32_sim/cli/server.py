@@ -31,9 +31,11 @@ def _tune_gc() -> None:
 async def serve(options: ServeOptions) -> None:
     """Start a cluster, and run until cancelled. If the options name a kubeconfig, print how to use it."""
     path = None if options.kubeconfig is None else to_absolute_path(options.kubeconfig)
+    cluster = Engine(replace(options, kubeconfig=path))
+    cluster.is_only_cluster = True
     async with AsyncExitStack() as stack:
         with pause_gc():  # avoid repeatedly scanning the objects being loaded from the store
-            cluster = await stack.enter_async_context(Engine(replace(options, kubeconfig=path)))
+            await stack.enter_async_context(cluster)
             _tune_gc()
         if path is not None:
             if os.environ.get("KUBE32_API_TOKEN"):

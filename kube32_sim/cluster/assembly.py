@@ -42,6 +42,7 @@ class Components:
 
     api: InProcessApi
     simulation: SimulationParts
+    sim_resources: SimResources
     clock_resource: Stoppable
     handler: ApiHandler
     non_resource_handler: NonResourceHandler
@@ -90,11 +91,13 @@ def build_components(
         missing_logs=MissingLogs(registry, options.election, callbacks.is_leader),
         warning_log=warning_log,
     )
-    clock_resource = SimResources(options, profile, state, api, simulation, callbacks).register()
+    sim_resources = SimResources(options, profile, state, api, simulation, callbacks)
+    clock_resource = sim_resources.register()
     handler, non_resource_handler = build_handlers(options, profile, state, api, simulation, callbacks)
     return Components(
         api=api,
         simulation=simulation,
+        sim_resources=sim_resources,
         clock_resource=clock_resource,
         handler=handler,
         non_resource_handler=non_resource_handler,

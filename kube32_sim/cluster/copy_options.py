@@ -10,7 +10,7 @@ from kube32_sim.options import SERVE_OPTIONS, OptionError, ServeOptions
 # objects and rules, and reading them again would undo later changes.
 _NOT_INHERITED = ("kubeconfig", "store", "etcd", "election", "container_behaviors", "local_programs")
 # These options take effect only when a store is created.
-_FIXED = ("profile", "firmware", "start_time", "store")
+_FIXED = ("profile", "firmware", "snapshot", "start_time", "store")
 
 
 def derive_copy_options(template: ServeOptions, overrides: Mapping[str, Any]) -> ServeOptions:

@@ -41,6 +41,7 @@ from kube32_sim.options.platforms import require_posix
 from kube32_sim.storage.interface import StoreUnavailableError
 
 if TYPE_CHECKING:
+    from kube32_sim.cluster.snapshot_file import SnapshotFile
     from kube32_sim.kubelet.runtime.local.rules import LocalRule
 
 
@@ -48,6 +49,10 @@ class Engine:
     """The parts of one simulated cluster, all on one event loop. Users reach it only through `python_api/`.
 
     Attributes such as `clock`, `store`, `registry` and `client` exist once the engine has started.
+
+    Attributes:
+        template: If this is set before the start, the engine starts as a copy of that one.
+        is_only_cluster: The process will start no other cluster, so nothing is kept for one.
     """
 
     def __init__(self, options: ServeOptions | None = None, **fields: Unpack[OptionKeywords]) -> None:
@@ -65,6 +70,9 @@ class Engine:
         self.port = 0
         self.address = ClusterAddress()
         self.template: Engine | None = None
+        self.is_only_cluster = False
+        self._pending_snapshot: SnapshotFile | None = None
+        self._only_checks_snapshot = False
         self._ready = False
         self._fleet_names: list[str] = []
         self._stop_stack: list[Stoppable] = []
@@ -95,7 +103,7 @@ class Engine:
         template = self.template
         fleet = self._read_fleet()
         if template is None:
-            state = await open_state(self.options)
+            state = await self._open_state()
         else:
             if not template._stop_stack:
                 raise OptionError("the template is not running; keep it open until its copies have started")
@@ -139,10 +147,27 @@ class Engine:
         await defaults.ensure()
         if "RBAC" in self.options.authorization_modes:
             await ensure_default_roles(self.registry)
+        if self._pending_snapshot is not None:
+            resource = self._components.sim_resources.snapshots
+            await self._pending_snapshot.load(resource, self.options, is_quiet=self._only_checks_snapshot)
+            self._pending_snapshot = None
+        if self._only_checks_snapshot:
+            return
         await apply_behaviors(self.client, behaviors)
         await self._apply_fleet(fleet)
         await self._start_background_work(defaults)
         await self._finish_startup(server)
+
+    async def _open_state(self) -> InitialState:
+        if self.options.snapshot is None:
+            return await open_state(self.options)
+        from kube32_sim.cluster.snapshot_start import open_snapshot_state
+
+        build_image = None if self.is_only_cluster else _build_snapshot_image
+        state, self._pending_snapshot = await open_snapshot_state(
+            self.options, check=_check_snapshot, build_image=build_image
+        )
+        return state
 
     def _read_fleet(self) -> dict[str, JsonObject]:
         """Return the Nodes of `--nodes FILE`. A copy does not read its template's file, because it has the Nodes."""
@@ -355,6 +380,24 @@ class Engine:
 
     async def __aexit__(self, *_: object) -> None:
         await self.stop()
+
+
+async def _check_snapshot(options: ServeOptions, snapshot: SnapshotFile) -> None:
+    """Load a file into a temporary cluster, which starts no controllers."""
+    engine = Engine(options)
+    engine._pending_snapshot = snapshot
+    engine._only_checks_snapshot = True
+    await engine.start()
+    await engine.stop()
+
+
+async def _build_snapshot_image(options: ServeOptions, snapshot: SnapshotFile) -> InitialState:
+    """Load a file into a temporary cluster, and return its state once the controllers have caught up."""
+    engine = Engine(options)
+    engine._pending_snapshot = snapshot
+    async with engine:
+        await engine.settle()
+        return await copy_state(options, engine.store, engine.clock, engine.logs)
 
 
 def _read_local_rules(path: Path | None) -> list[LocalRule]:

@@ -1,7 +1,7 @@
 """Open or copy the state from which a cluster starts: its store, clock, ID generator and credentials."""
 
 import logging
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 
@@ -69,7 +69,7 @@ class _StoreCloser:
         await self._store.close()
 
 
-def _build_clock(options: ServeOptions, start: float | None = None) -> Clock:
+def build_clock(options: ServeOptions, start: float | None = None) -> Clock:
     """Create a clock that starts at `start`, or else at `--start-time`. An existing store then sets its own time."""
     if options.clock_mode == "real":
         return RealClock()
@@ -90,15 +90,21 @@ def _build_clock(options: ServeOptions, start: float | None = None) -> Clock:
     return VirtualClock() if start is None else VirtualClock(start)
 
 
-async def open_state(options: ServeOptions) -> InitialState:
+async def open_state(
+    options: ServeOptions, prepare_new: Callable[[ServeOptions], Awaitable[ServeOptions]] | None = None
+) -> InitialState:
     """Open the store and create the clock, ID generator and credentials from the options.
+
+    If the store has no cluster yet, `prepare_new` can complete the options before anything is written.
 
     Raises StoreError, StoreUnavailableError, OptionError or OSError. The store is closed if any step fails.
     """
-    clock = _build_clock(options)
+    clock = build_clock(options)
     table = build_builtin_table()
     store = await open_store(options.store_config, table, clock, options.limits, partial(apply_stored_options, options))
     try:
+        if prepare_new is not None and not has_objects(store):
+            options = await prepare_new(options)
         options = await ensure_options(store, options)
         if options.store_config.kind == "sqlite":
             warn_if_world_readable("--store", options.store_config.path)
@@ -128,13 +134,17 @@ async def copy_state(
     await template_store.wait_until_durable(template_store.revision)
     await template_store.wait_until_writable()
 
-    # Nothing suspends from here until the logs are exported, so the time, the objects and the logs agree.
-    clock = _build_clock(options, round_to_micros(template_clock.now()))
+    # Nothing suspends from here until the store is cloned, so the time, the objects and the logs agree.
+    clock = build_clock(options, round_to_micros(template_clock.now()))
+    return await clone_state(options, template_store, clock, template_logs.export())
+
+
+async def clone_state(options: ServeOptions, original: Store, clock: Clock, logs: LogsByPod) -> InitialState:
+    """Return a state with the objects that a store has at this moment, and with new credentials."""
     table = build_builtin_table()
-    assert isinstance(template_store, MemoryStore)  # Every backend subclasses MemoryStore.
-    store = ClonedStore(template_store, table, clock, omit_private=is_credential)
+    assert isinstance(original, MemoryStore)  # Every backend subclasses MemoryStore.
+    store = ClonedStore(original, table, clock, omit_private=is_credential)
     _skip_revisions_of_earlier_clusters(store, clock)
-    logs = template_logs.export()
     credentials = await load_credentials(options, store)
     await reissue_stored_tokens(store, credentials.key)
     return InitialState(

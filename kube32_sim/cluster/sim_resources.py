@@ -51,7 +51,7 @@ class SimResources:
         )
         virtual = self.api.registry.virtual
         virtual.register(CLOCKS.group, CLOCKS.plural, clocks)
-        virtual.register_post_handler(GROUP, "snapshots", lambda request, obj: self._snapshots.post(request, obj=obj))
+        virtual.register_post_handler(GROUP, "snapshots", lambda request, obj: self.snapshots.post(request, obj=obj))
         virtual.register_post_handler(
             GROUP, "schedulingpreviews", lambda request, obj: self._previews.preview(request, obj=obj)
         )
@@ -65,7 +65,7 @@ class SimResources:
         return clocks
 
     @cached_property
-    def _snapshots(self) -> SnapshotResource:
+    def snapshots(self) -> SnapshotResource:
         from kube32_sim.features.snapshot.importer.resource import SnapshotResource
 
         return SnapshotResource(

@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.mock_defenses.unmocked import datetime, timedelta
 from kube32_sim.apimachinery.util.hosts import is_loopback
 from kube32_sim.options.admission import parse_admission_plugins
 from kube32_sim.options.declaration import Option, OptionSet, Section, get_options
-from kube32_sim.options.errors import OptionError, format_choices, format_invalid_value
+from kube32_sim.options.errors import OptionError, format_choices, format_flag_name, format_invalid_value
 from kube32_sim.options.firmware import FIRMWARES, get_firmware
 from kube32_sim.options.groups import (
     DEFAULT_ELECTION,
@@ -74,6 +74,7 @@ ClockMode = Literal["real", "virtual", "ticking", "shared"]
 UnsimulatedMode = Literal["assume", "fail"]
 
 KUBECONFIG = Path("~/.kube/kube32-sim")  # default path that `serve` writes to
+NODE_SELECTION = ("nodes", "board", "worker_board")  # the options that `snapshot` takes the place of
 
 DurationLike = float | str | timedelta
 PathLike = str | os.PathLike[str]
@@ -139,6 +140,13 @@ class ServeOptions(OptionSet):
         section=Section.NODES,
         common=True,
     ).field()
+    snapshot: Path | None = Option(
+        File(),
+        help="Start a new cluster as a copy of this snapshot or export, with its nodes, profile and firmware. A store "
+        "that already has a cluster ignores it.",
+        section=Section.NODES,
+        common=True,
+    ).field()
     board: str | None = Option(
         Text(),
         help=f"Type of all nodes: {', '.join(name for name in BOARDS if name != LINUX)}, or {LINUX} for ordinary "
@@ -196,20 +204,20 @@ class ServeOptions(OptionSet):
         Choice(get_args(ProfileName)),
         help="System to simulate: kube32 (ESP32 boards), kestrel (kube32 with Kestrel's scheduling rules, which add "
         "CPU, taints, affinity and preemption) or kubernetes (Linux nodes).",
-        default_text="the profile of an existing store, or else kube32",
+        default_text="the profile of an existing store or of --snapshot, or else kube32",
         section=Section.SIMULATION,
         common=True,
     ).field()
     firmware: str | None = Option(
         Choice(tuple(FIRMWARES)),
         help="Version of kube32 to simulate: baseline, from before its first release, 0.1 or 0.2.",
-        default_text="the firmware of an existing store, or baseline",
+        default_text="the firmware of an existing store or of --snapshot, or else baseline",
         section=Section.SIMULATION,
         common=True,
     ).field()
     strict: bool = Option(
         Boolean(),
-        help="Serve only kube32's API, with the limits of a real board.",
+        help="Serve only kube32's API, with the limits of a real board. Select its release with --firmware.",
         default=False,
         section=Section.SIMULATION,
         common=True,
@@ -598,6 +606,7 @@ class OptionKeywords(TypedDict, total=False):
     webhook_routes: Sequence[str]
     kubeconfig: PathLike | None
     nodes: int | PathLike | None
+    snapshot: PathLike | None
     board: str | None
     board_file: PathLike | None
     worker_board: str | None
@@ -657,6 +666,9 @@ def _resolve_node_types(options: ServeOptions) -> tuple[str, str]:
 
 
 def _check_nodes(options: ServeOptions) -> None:
+    for name in NODE_SELECTION if options.snapshot is not None else ():
+        if getattr(options, name) is not None:
+            raise OptionError(f"{format_flag_name(name)} cannot be used with --snapshot, which has its own nodes")
     known = (*BOARDS, *read_board_file(options.board_file))
     count = parse_node_count(options.nodes)
     counts = {} if isinstance(count, int) else parse_board_counts(count)

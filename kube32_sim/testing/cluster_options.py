@@ -11,7 +11,7 @@ import pytest
 from kube32_sim.apimachinery.mock_defenses.unmocked import is_file
 from kube32_sim.options import SERVE_OPTIONS, OptionError, ServeOptions, format_invalid_value
 from kube32_sim.options.declaration import check_option_names
-from kube32_sim.options.serve import ClockMode
+from kube32_sim.options.serve import NODE_SELECTION, ClockMode
 from kube32_sim.options.values import CountsOrFile, File, Group, TextList, Time
 from kube32_sim.testing.options import FIXTURE, read_given_settings
 
@@ -38,7 +38,7 @@ def build_options(settings: Mapping[str, Any], markers: Iterable[Mapping[str, An
         OptionError: An option is unknown, reserved or has an invalid value.
     """
     options = dict(DEFAULTS) | {name: _parse_setting(name, value) for name, value in settings.items() if value != ""}
-    return ServeOptions(**options | merge_markers(markers), kubeconfig=kubeconfig)
+    return ServeOptions(**_override(options, merge_markers(markers)), kubeconfig=kubeconfig)
 
 
 def declare_settings(config: pytest.Config) -> None:
@@ -72,8 +72,18 @@ def merge_markers(markers: Iterable[Mapping[str, Any]]) -> dict[str, Any]:
     options: dict[str, Any] = {}
     for marker in reversed(list(markers)):
         _check_marker_names(marker)
-        options |= marker
+        options = _override(options, marker)
     return options
+
+
+def _override(options: Mapping[str, Any], closer: Mapping[str, Any]) -> dict[str, Any]:
+    """Merge two levels of options. A snapshot and a choice of nodes exclude each other, so the closer one wins."""
+    replaced: set[str] = set()
+    if closer.get("snapshot") is not None:
+        replaced.update(NODE_SELECTION)
+    if closer.get("nodes") is not None:
+        replaced.add("snapshot")
+    return {name: value for name, value in options.items() if name not in replaced} | dict(closer)
 
 
 def _check_marker_names(names: Collection[str]) -> None:

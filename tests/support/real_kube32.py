@@ -90,6 +90,18 @@ def build_cluster(manifests: Sequence[JsonObject]) -> list[JsonObject]:
     return objects
 
 
+def build_released_cluster(version: str) -> list[JsonObject]:
+    """Return the board `n`, and the Deployment `web` with its pod. Any version but 0.1.0 has the signs of 0.2."""
+    node, *others = build_cluster([build_workload("Deployment", "web", replicas=1)])
+    storage = {} if version == "0.1.0" else {"kube32.io/storage-medium": "flash"}
+    node["metadata"]["annotations"] = {
+        "kube32.io/firmware-version": version,
+        "kube32.io/memory-free": "900Ki",
+        **storage,
+    }
+    return [node, *others]
+
+
 def build_device_with_driver() -> tuple[JsonObject, JsonObject]:
     """Return the Device `t` and its running pod."""
     device = store(build_manifest("Device", "t", {"driver": "chip-temp", "nodeName": "n", "activation": "Always"}))

@@ -19,7 +19,7 @@ def add_parser(commands: Commands) -> None:
         examples={
             "Run all checks": "-- micropython kubelet.py {url} {name}",
             "Repeat two checks, and give up sooner": "--only job,rejoin --timeout 10s -- node kubelet.js {url}",
-            "Check the firmware of a board on your network": "--strict --listen 0.0.0.0:6443",
+            "Check the firmware of a board on your network": "--firmware 0.2 --strict --listen 0.0.0.0:6443",
         },
     )
     parser.add_argument(

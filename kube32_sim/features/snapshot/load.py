@@ -61,7 +61,7 @@ async def load(
         # Build the next part while the server validates this one.
         outcome, next_part = await asyncio.gather(_await_result_or_error(request), asyncio.to_thread(next, parts, None))
         if isinstance(outcome, ApiError):
-            messages = list(_format_errors(outcome, objects))
+            messages = list_problems(outcome, objects)
             if not messages:
                 raise outcome
             problems += messages
@@ -73,14 +73,22 @@ async def load(
         progress(part.lines)
         part = next_part
     if problems:
-        omitted = len(problems) - MAX_ERRORS
-        lines = [*problems[:MAX_ERRORS], *([f"and {omitted} more"] if omitted > 0 else []), f"nothing was loaded{hint}"]
-        raise CommandError("\n".join(lines))
+        raise CommandError(format_problems(problems) + hint)
     status = response["status"]
-    notes = [*objects.left_out, *(status.get("notes") or ())]
-    if objects.header.get("hiddenSecrets"):
-        notes.append("the Secrets have placeholders for values, because the snapshot was saved without --with-secrets")
+    notes = [*list_gaps(objects), *(status.get("notes") or ())]
     return LoadResult(status.get("loaded", 0), status.get("replaced", 0), notes)
+
+
+def format_problems(problems: Sequence[str]) -> str:
+    """Return the message for a refused snapshot, which has a line for each of the first problems."""
+    omitted = len(problems) - MAX_ERRORS
+    return "\n".join([*problems[:MAX_ERRORS], *([f"and {omitted} more"] if omitted > 0 else []), "nothing was loaded"])
+
+
+def list_gaps(objects: SnapshotContents) -> list[str]:
+    """Describe what was left out when the files were saved."""
+    hidden = "the Secrets have placeholders for values, because the snapshot was saved without --with-secrets"
+    return [*objects.left_out, *([hidden] if objects.header.get("hiddenSecrets") else [])]
 
 
 class _UploadPart(NamedTuple):
@@ -100,21 +108,21 @@ def _split_parts(objects: SnapshotContents, options: LoadOptions) -> Iterator[_U
         lines = b"\n".join(objects.lines[start:end]).decode()
         spec: JsonObject = {"part": number, "more": next_end is not None, "lines": lines}
         if next_end is None:
-            yield _UploadPart(spec | _build_final_part_spec(objects, options), end - start)
+            yield _UploadPart(spec | build_import_spec(objects, options), end - start)
             return
         yield _UploadPart(spec, end - start)
         start = end
         end = next_end
 
 
-def _build_final_part_spec(objects: SnapshotContents, options: LoadOptions) -> JsonObject:
+def build_import_spec(objects: SnapshotContents, options: LoadOptions) -> JsonObject:
     """Return the spec fields that apply to the whole import, which are sent with the last part."""
     return {
         "time": objects.time,
         "profile": objects.profile,
         **{name: objects.header[name] for name in ("scheduler", "firmware") if name in objects.header},
         "complete": objects.is_complete,
-        "foreign": objects.is_from_real_cluster,
+        "foreign": objects.needs_conversion,
         "onConflict": options.on_conflict,
         "strict": options.strict,
         "leaveNodes": options.leave_nodes,
@@ -140,13 +148,15 @@ async def _await_result_or_error(request: Awaitable[JsonObject]) -> JsonObject |
         return error
 
 
-def _format_errors(error: ApiError, objects: SnapshotContents) -> Iterator[str]:
-    """Yield a message for each cause of an error, prefixed with a source location if it names an object."""
+def list_problems(error: ApiError, objects: SnapshotContents) -> list[str]:
+    """Return a message for each cause of an error, prefixed with a source location if it names an object."""
+    problems = []
     for cause in (error.details or {}).get("causes") or ():
         match = _LINE_PATH_PATTERN.fullmatch(cause.get("field", ""))
         message = cause.get("message", "")
         if match is None:
-            yield message
+            problems.append(message)
         elif int(match[1]) < len(objects.sources):
             path = f": {match[2]}" if match[2] else ""
-            yield f"{objects.sources[int(match[1])]}{path}: {message}"
+            problems.append(f"{objects.sources[int(match[1])]}{path}: {message}")
+    return problems

@@ -77,10 +77,14 @@ class SnapshotContents:
         return bool(self.header.get("complete")) and self.header.get("objects") == len(self.lines)
 
     @property
-    def is_from_real_cluster(self) -> bool:
-        """Whether the snapshot comes from a real cluster rather than a simulator."""
-        declared = self.header.get("foreign")
-        return bool(declared) if declared is not None else not any(_SIM_PROVIDER_ID in line for line in self.lines)
+    def needs_conversion(self) -> bool:
+        """Whether other controllers than the server's may have created the pods.
+
+        That includes a simulator's export, which unlike its snapshot does not say which profile and firmware it had.
+        """
+        if (declared := self.header.get("foreign")) is not None:
+            return bool(declared)
+        return not (self.profile and any(_SIM_PROVIDER_ID in line for line in self.lines))
 
     @property
     def profile(self) -> str:

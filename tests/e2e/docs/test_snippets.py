@@ -25,6 +25,7 @@ from tests.support.servers import CLONE
 GENERATED_PAGES = {"commands", "python-api"}
 PAGES_WHOSE_PYTHON_RUNS = {
     "README",
+    "copy",
     "external-kubelet",
     "faults",
     "kestrel",

@@ -123,17 +123,22 @@ async def test_export_of_real_nodes_keeps_their_resources_and_health(tmp_path):
     assert nodes["lost"]["metadata"]["annotations"][FAULT] == "stopped"
 
 
-@pytest.mark.parametrize("is_snapshot", [False, True])
-async def test_export_of_released_boards_gets_a_warning_on_the_baseline(tmp_path, caplog, is_snapshot):
-    metadata = REAL_BOARD["metadata"] | {"annotations": {"kube32.io/memory-free": "80Ki"}}
+@pytest.mark.parametrize(
+    ("annotations", "firmware"),
+    [
+        ({}, "0.1"),
+        ({"kube32.io/firmware-version": "v0.2.0-dirty"}, "0.2"),
+        ({"kube32.io/firmware-version": "unknown", "kube32.io/storage-medium": "flash"}, "0.2"),
+    ],
+)
+async def test_export_of_released_boards_gets_a_warning_on_the_baseline(tmp_path, caplog, annotations, firmware):
+    metadata = REAL_BOARD["metadata"] | {"annotations": {"kube32.io/memory-free": "80Ki", **annotations}}
     path = write_fleet(tmp_path / "nodes.yaml", REAL_BOARD | {"metadata": metadata})
-    async with Engine(nodes=0 if is_snapshot else path, clock="virtual") as cluster:
-        if is_snapshot:
-            await load_files(cluster, str(path))
+    async with Engine(nodes=path, clock="virtual") as cluster:
         await cluster.advance("1m")
         events = (await cluster.client.list(EVENTS)).items
     assert [event["count"] for event in events if event["reason"] == "NewerFirmware"] == [1]
-    assert "start the server with --firmware 0.1" in caplog.text
+    assert f"start the server with --firmware {firmware}" in caplog.text
 
 
 @pytest.mark.parametrize(

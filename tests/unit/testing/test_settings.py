@@ -63,3 +63,23 @@ def test_command_line_overrides_the_file(pytester) -> None:
 def test_value_of_a_wrong_type_names_the_setting(pytester, line) -> None:
     with pytest.raises(OptionError, match=f"for {line.split()[0]}: must be"):
         build(load(pytester, "tool.pytest", line))
+
+
+@pytest.mark.parametrize(
+    ("settings", "markers", "expected"),
+    [
+        ({"snapshot": "a"}, [], (Path("a"), None)),
+        ({"snapshot": "a"}, [{"nodes": 3}], (None, 3)),
+        ({"nodes": "3", "board": "generic"}, [{"snapshot": "b"}], (Path("b"), None)),
+        ({}, [{"nodes": 1}, {"snapshot": "b"}], (None, 1)),
+        ({"snapshot": "a"}, [{"snapshot": None}], (None, None)),
+    ],
+)
+def test_closest_choice_of_a_snapshot_or_of_nodes_wins(settings, markers, expected) -> None:
+    options = build_options(settings, markers, Path("kubeconfig"))
+    assert (options.snapshot, options.nodes) == expected
+
+
+def test_snapshot_and_nodes_in_one_marker_are_an_error() -> None:
+    with pytest.raises(OptionError, match="--nodes cannot be used with --snapshot"):
+        build_options({}, [{"snapshot": "a", "nodes": 1}], Path("kubeconfig"))

@@ -5,10 +5,7 @@ arrives, and only if all parts are valid. An abandoned import times out or is ev
 """
 
 import asyncio
-import zlib
-from collections import Counter
-from collections.abc import Awaitable, Callable, Collection, Coroutine
-from dataclasses import dataclass, field
+from collections.abc import Awaitable, Callable, Collection, Coroutine, Sequence
 from math import ceil
 from typing import Any
 
@@ -25,6 +22,7 @@ from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.features.snapshot.importer.conflicts import ConflictPolicy
 from kube32_sim.features.snapshot.importer.conversion import WorkloadConverter
+from kube32_sim.features.snapshot.importer.staging import ImportSession, StagedSnapshot
 from kube32_sim.features.snapshot.importer.transaction import (
     MAX_REPORTED,
     ImportOptions,
@@ -32,15 +30,11 @@ from kube32_sim.features.snapshot.importer.transaction import (
     ImportTransaction,
 )
 from kube32_sim.features.snapshot.importer.validation import (
-    COMPUTED_REASON,
     ImportValidator,
-    InvalidObjectError,
-    SkippedObjectError,
-    ValidatedObject,
 )
-from kube32_sim.features.snapshot.importer.webhooks import block_external_conversions, find_external_webhooks
-from kube32_sim.options import BASELINE, DEFAULT_LIMITS, Traits
+from kube32_sim.options import BASELINE, DEFAULT_LIMITS, Traits, get_firmware
 from kube32_sim.options.profiles import ProfileChoice
+from kube32_sim.options.releases import is_newer
 from kube32_sim.storage.gc_pause import pause_gc
 
 KIND = "Snapshot"
@@ -48,87 +42,6 @@ PLURAL = "snapshots"
 ExclusiveRunner = Callable[[Callable[[], Coroutine[Any, Any, ImportResult]]], Awaitable[ImportResult]]
 MAX_SESSIONS = 4  # concurrent imports; a further one evicts the oldest
 SESSION_TIMEOUT = 600.0  # real seconds without a new part after which an import is discarded
-
-
-@dataclass(slots=True)
-class _ImportSession:
-    """The staged state of one import. Once `failed` is set, further parts are only validated."""
-
-    validator: ImportValidator
-    converter: WorkloadConverter
-    objects: list[ValidatedObject] = field(default_factory=list)
-    lines: int = 0
-    parts: int = 0
-    failed: bool = False
-    staging: bool = False  # a part is being validated, or its request was cancelled during validation
-    digest: int = 0
-    keys: set[tuple[GroupResource, str]] = field(default_factory=set)
-    uids: set[str] = field(default_factory=set)
-    skipped: Counter[tuple[str, str]] = field(default_factory=Counter)
-    lacks_webhooks: bool = False
-    conversion_notes: list[str] = field(default_factory=list)
-    cancel_timer: Callable[[], object] = lambda: None
-
-    def add_part(self, data: bytes) -> list[FieldError]:
-        """Validate and stage one part of a snapshot, and return its field errors.
-
-        Error paths start with `spec.lines[N]`, where N counts the objects of all parts. Any error discards the staged
-        objects.
-        """
-        field_errors: list[FieldError] = []
-        for line in data.split(b"\n"):
-            if not line.strip():
-                continue
-            number = self.lines
-            self.lines = self.lines + 1
-            try:
-                validated, obj = self.validator.validate(line, number)
-                self._add_object(validated, obj)
-            except SkippedObjectError as skipped:
-                self.skipped[skipped.kind, skipped.reason] += 1
-            except InvalidObjectError as invalid:
-                field_errors += [_with_line_path(number, field_error) for field_error in invalid.field_errors]
-        if field_errors:
-            self.failed = True
-            self.objects = []
-        return field_errors
-
-    def _add_object(self, validated: ValidatedObject, obj: JsonObject) -> None:
-        identity = (validated.resource_type.group_resource, validated.key)
-        if identity in self.keys:
-            raise InvalidObjectError(
-                [FieldError("FieldValueDuplicate", "metadata.name", f"{validated.display_name} appears more than once")]
-            )
-        if validated.uid and validated.uid in self.uids:
-            raise InvalidObjectError([errors.duplicate("metadata.uid", validated.uid)])
-        self.keys.add(identity)
-        self.uids.add(validated.uid)
-        self.converter.observe(validated.resource_type, obj)
-        if not self.failed:
-            self.objects.append(validated)
-            self.digest = zlib.crc32(validated.raw, self.digest)
-
-    def leave_out_external_webhooks(self) -> None:
-        """Call this after the last part, because a webhook's Service can be in any of them."""
-        reasons = find_external_webhooks(self.objects)
-        self.skipped.update((obj.display_name, reasons[obj.line]) for obj in self.objects if obj.line in reasons)
-        self.objects = [obj for obj in self.objects if obj.line not in reasons]
-        self.lacks_webhooks = bool(reasons)
-        self.conversion_notes = block_external_conversions(self.objects, self.validator.cluster)
-
-    def build_notes(self) -> list[str]:
-        notes = [
-            f"{kind}: skipped {pluralize(count, 'object')} because {reason}"
-            for (kind, reason), count in self.skipped.items()
-        ]
-        unknown = self.validator.unknown_fields
-        notes += [
-            f"{warning} was dropped from {pluralize(count, 'object')}"
-            for warning, count in list(unknown.items())[:MAX_REPORTED]
-        ]
-        if len(unknown) > MAX_REPORTED:
-            notes.append(f"{len(unknown) - MAX_REPORTED} other unknown fields were dropped")
-        return notes + self.conversion_notes + self.validator.malformed_annotations
 
 
 class SnapshotResource:
@@ -164,9 +77,9 @@ class SnapshotResource:
         self._simulated_nodes = frozenset(simulated_nodes)
         self._replaceable_nodes = self._simulated_nodes.union(fleet_nodes)
         self._max_bytes = max_bytes
-        self._sessions: dict[str, _ImportSession] = {}
+        self._sessions: dict[str, ImportSession] = {}
         self._real_clock = RealClock()
-        self._in_flight: set[asyncio.Task[JsonObject]] = set()
+        self._in_flight: set[asyncio.Task[ImportResult]] = set()
 
     async def post(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
         """Stage one part of a snapshot, and import the snapshot if this is the last part."""
@@ -177,10 +90,14 @@ class SnapshotResource:
             raise errors.invalid(
                 GROUP, KIND, "", [errors.required("metadata.name", "all parts of a snapshot must share a name")]
             )
-        request = request._replace(name=name)
-        policy = _parse_conflict_policy(name, spec)
-        time = _parse_snapshot_time(name, spec)
-        self._check_settings(name, spec)
+        # Report these mistakes before the other parts are sent.
+        _parse_conflict_policy(name, spec)
+        _parse_snapshot_time(name, spec)
+        try:
+            self._check_settings(spec)
+        except ApiError:
+            self._drop_session(name)
+            raise
         session = self._get_session(name, spec)
         data = spec.get("lines", "").encode("utf-8", "surrogatepass")
         session.staging = True
@@ -194,50 +111,76 @@ class SnapshotResource:
         self._drop_session(name)
         if session.failed:
             raise errors.conflict(GROUP, PLURAL, name, "an earlier part was invalid; nothing was loaded")
-        session.leave_out_external_webhooks()
-        unsupported = session.conversion_notes or any(reason != COMPUTED_REASON for _, reason in session.skipped)
-        validator = session.validator
-        if spec.get("strict") and (unsupported or validator.unknown_fields or validator.malformed_annotations):
+        staged = session.finish()
+        self._check_release(staged, spec)
+        if spec.get("strict") and staged.has_losses:
             raise _build_invalid_error(
-                [FieldError("FieldValueNotSupported", "spec.strict", note) for note in session.build_notes()]
+                [FieldError("FieldValueNotSupported", "spec.strict", note) for note in staged.notes]
             )
         # Shield the import so that it completes even if the client disconnects.
-        task = asyncio.get_running_loop().create_task(self._finish(request, spec, session, policy, time), name="load")
+        work = self.import_staged(staged, spec, dry_run=request.dry_run)
+        task = asyncio.get_running_loop().create_task(work, name="load")
         self._in_flight.add(task)
         task.add_done_callback(self._in_flight.discard)
-        return await asyncio.shield(task)
+        return _build_response(name, "Checked" if request.dry_run else "Loaded", await asyncio.shield(task))
 
-    def _check_settings(self, name: str, spec: JsonObject) -> None:
+    async def stage(self, lines: Sequence[bytes], spec: JsonObject) -> StagedSnapshot:
+        """Check a whole snapshot as `post` does, for `import_staged`."""
+        self._check_settings(spec)
+        session = self._create_session()
+        with pause_gc():
+            field_errors = await offload(session.add_part, b"\n".join(lines))
+        if field_errors:
+            raise _build_invalid_error(field_errors)
+        staged = session.finish()
+        self._check_release(staged, spec)
+        return staged
+
+    def _check_settings(self, spec: JsonObject) -> None:
         if not spec.get("profile"):  # The objects are not from a simulator.
             return
         for option, own in self._settings.items():
             saved = spec.get(option) or BASELINE.name
             if saved != own:
-                self._drop_session(name)
                 message = (
                     f"the snapshot has the {saved} {option}, but the server has the {own} {option}; "
                     f"start the server with --{option} {saved}"
                 )
                 raise _build_invalid_error([FieldError("FieldValueInvalid", f"spec.{option}", message)])
 
-    def _get_session(self, name: str, spec: JsonObject) -> _ImportSession:
+    def _check_release(self, staged: StagedSnapshot, spec: JsonObject) -> None:
+        """Refuse the Nodes of a later release, whose workloads this server would run by the wrong rules or not at all.
+
+        A simulator's snapshot has passed `_check_settings` instead.
+        """
+        own = get_firmware(self._settings["firmware"])
+        release = staged.release
+        if release and not spec.get("profile") and self._traits.has_firmware and is_newer(release.firmware, own):
+            message = (
+                f"{release.reason}, but the server has the older firmware {own.name}; start the server with "
+                f"--firmware {release.firmware.name}, or let `serve --snapshot` choose the firmware"
+            )
+            raise _build_invalid_error([FieldError("FieldValueInvalid", "spec.firmware", message)])
+
+    def _create_session(self) -> ImportSession:
+        registry = self._registry
+        validator = ImportValidator(
+            registry.table,
+            registry.lookup,
+            registry.clock.now_rfc3339(),
+            self._computed,
+            self._max_bytes,
+            traits=self._traits,
+        )
+        return ImportSession(validator, WorkloadConverter(keep_replica_sets=self._traits.has_upstream_workloads))
+
+    def _get_session(self, name: str, spec: JsonObject) -> ImportSession:
         part = spec.get("part", 0)
         if part == 0:
             self._drop_session(name)
             while len(self._sessions) >= MAX_SESSIONS:
                 self._drop_session(next(iter(self._sessions)))
-            registry = self._registry
-            validator = ImportValidator(
-                registry.table,
-                registry.lookup,
-                registry.clock.now_rfc3339(),
-                self._computed,
-                self._max_bytes,
-                traits=self._traits,
-            )
-            self._sessions[name] = _ImportSession(
-                validator, WorkloadConverter(keep_replica_sets=self._traits.has_upstream_workloads)
-            )
+            self._sessions[name] = self._create_session()
         session = self._sessions.get(name)
         if session is None or session.staging or session.parts != part:
             expected = 0 if session is None or session.staging else session.parts
@@ -255,54 +198,45 @@ class SnapshotResource:
         if session is not None:
             session.cancel_timer()
 
-    async def _finish(
-        self,
-        request: WriteRequest,
-        spec: JsonObject,
-        session: _ImportSession,
-        policy: ConflictPolicy,
-        time: float | None,
-    ) -> JsonObject:
+    async def import_staged(self, staged: StagedSnapshot, spec: JsonObject, *, dry_run: bool) -> ImportResult:
+        """Store the objects, which empties their list. Raise ApiError if they conflict with existing ones."""
         # The garbage collector must not delete the dependents of a configuration that was left out.
-        is_complete = bool(spec.get("complete")) and not session.lacks_webhooks
+        is_complete = bool(spec.get("complete")) and not staged.lacks_webhooks
         # A real cluster's resources are listed one after another, so an owner may be newer than the list of its kind.
         is_foreign = bool(spec.get("foreign"))
         options = ImportOptions(
-            policy,
+            _parse_conflict_policy("", spec),
             complete=is_complete and not is_foreign,
             foreign=is_foreign,
             leave_nodes=bool(spec.get("leaveNodes")),
-            dry_run=request.dry_run,
+            dry_run=dry_run,
             simulated_nodes=self._simulated_nodes,
             replaceable_nodes=self._replaceable_nodes,
         )
         clock_notes: list[str] = []
 
         def before_first_write() -> None:
-            clock_notes.extend(self._set_clock(time))
-            self._registry.ids.reseed(session.digest)  # The snapshot may come from the same seed.
+            clock_notes.extend(self._set_clock(_parse_snapshot_time("", spec)))
+            self._registry.ids.reseed(staged.digest)  # The snapshot may come from the same seed.
 
-        transaction = ImportTransaction(self._registry, session.objects, session.converter, options, before_first_write)
-        session.objects = []
+        transaction = ImportTransaction(self._registry, staged.objects, staged.converter, options, before_first_write)
         try:
-            result = await (transaction.run() if request.dry_run else self._run_exclusive(transaction.run))
+            result = await (transaction.run() if dry_run else self._run_exclusive(transaction.run))
         except ApiError as error:
             error.message += transaction.format_recovery_hint() + "".join(f"; {note}" for note in clock_notes)
             raise
         if clock_notes:
             await self._registry.store.persist_time(self._registry.clock.now())
-        result.notes = session.build_notes() + clock_notes + result.notes
+        result.notes = [*staged.notes, *clock_notes, *result.notes]
         if (saved := spec.get("scheduler")) and saved != self._profile.scheduler:
             result.notes.append(
                 f"the snapshot has the {saved} scheduler, but the server has the {self._profile.scheduler} scheduler; "
                 f"to place pods by the same rules, start the server with --scheduler-profile {saved}"
             )
-        if request.dry_run:
-            return _build_response(request.name, "Checked", result)
-        if result.nodes:
+        if result.nodes and not dry_run:
             verb = "is" if len(result.nodes) == 1 else "are"
             result.notes.append(f"{pluralize(len(result.nodes), 'node')} {verb} now run by simulated kubelets")
-        return _build_response(request.name, "Loaded", result)
+        return result
 
     def _set_clock(self, time: float | None) -> list[str]:
         """Move a virtual or ticking clock forward to the snapshot's time, so that ages and timeouts carry over.
@@ -314,11 +248,6 @@ class SnapshotResource:
             return []
         clock.jump_forward(ceil(time))  # Keep timers on whole seconds, as on a new clock.
         return [f"the {clock.mode.lower()} clock was set to {clock.now_rfc3339()}, the time of the snapshot"]
-
-
-def _with_line_path(number: int, field_error: FieldError) -> FieldError:
-    path = f"spec.lines[{number}]" + (f".{field_error.field}" if field_error.field else "")
-    return FieldError(field_error.reason, path, field_error.message)
 
 
 def _build_invalid_error(field_errors: list[FieldError]) -> ApiError:

@@ -118,7 +118,7 @@ class ImportOptions:
 
     Attributes:
         complete: The snapshot has all of its cluster's objects, so dangling owner references are kept.
-        foreign: The snapshot comes from a real cluster, so its pods go through `WorkloadConverter`.
+        foreign: The snapshot comes from a real cluster, or is an export, so its pods go through `WorkloadConverter`.
         simulated_nodes: Names of the nodes that already have a kubelet.
         replaceable_nodes: Names of the nodes that the server has created by itself, which do not count as conflicts.
     """

@@ -334,7 +334,7 @@ async def test_idle_staged_load_expires(cluster: Engine, monkeypatch: pytest.Mon
     monkeypatch.setattr(resource, "SESSION_TIMEOUT", 0.05)
     await post(cluster, "one", part=0, more=True, lines=LINE % "a")
     handler = cluster.registry.virtual._post_handlers[GROUP, "snapshots"]
-    staged = getclosurevars(handler).nonlocals["self"]._snapshots
+    staged = getclosurevars(handler).nonlocals["self"].snapshots
     await eventually(lambda: not staged._sessions, "the staged load expires")
     with pytest.raises(ApiError, match="restart from part 0"):
         await post(cluster, "one", part=1, lines=LINE % "b")

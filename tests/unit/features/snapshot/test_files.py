@@ -105,7 +105,7 @@ def test_standard_input_is_read(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_time_is_inferred_for_file_without_header() -> None:
     objects = read_snapshot([KIND])
-    assert (objects.time, objects.is_from_real_cluster, objects.is_complete) == ("2026-03-02T10:15:03Z", True, False)
+    assert (objects.time, objects.needs_conversion, objects.is_complete) == ("2026-03-02T10:15:03Z", True, False)
 
 
 def test_combined_snapshots_keep_only_the_latest_time_and_a_common_profile(tmp_path: Path) -> None:
