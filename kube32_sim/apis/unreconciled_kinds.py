@@ -59,16 +59,19 @@ KIND_CONTROLLERS = {
 }
 """Maps a group-resource to the controller that reconciles it. Only some profiles run these controllers."""
 
+_RECONCILED_BY_0_2 = frozenset({REPLICA_SETS, STATEFUL_SETS, CRON_JOBS, AUTOSCALERS, CLAIMS})
 OWNER_MANAGED_KINDS = frozenset({("apps", "replicasets")})  # no warning if a controller owns the object
 
 
 def get_creation_warnings(
-    group_resource: tuple[str, str], obj: JsonObject, controllers: Collection[str]
+    group_resource: tuple[str, str], obj: JsonObject, controllers: Collection[str], *, release_remedy: str | None = None
 ) -> Sequence[str]:
     """Return a warning if a new object is of a kind in `UNRECONCILED_KINDS`.
 
     The result is empty if the kind's controller is among the running `controllers`, or if the object is a ReplicaSet
     with a controller owner. A node that waits for a cloud provider also gets a warning.
+
+    `release_remedy` says how to select kube32 0.2, if the server has an older firmware.
     """
     if group_resource == NODES:
         waits_for_cloud = any(taint.get("key") == _CLOUD_TAINT for taint in obj["spec"].get("taints") or ())
@@ -78,4 +81,5 @@ def get_creation_warnings(
     if group_resource in OWNER_MANAGED_KINDS and get_controller_of(obj) is not None:
         return ()
     kinds, limitation = UNRECONCILED_KINDS[group_resource]
-    return (f"{WARNING_PREFIX}{kinds} but {limitation}",)
+    remedy = f"; {release_remedy}" if release_remedy and group_resource in _RECONCILED_BY_0_2 else ""
+    return (f"{WARNING_PREFIX}{kinds} but {limitation}{remedy}",)

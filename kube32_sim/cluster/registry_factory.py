@@ -54,6 +54,7 @@ from kube32_sim.kubelet.runtime.sources import may_exit_by_itself
 from kube32_sim.kubelet.runtime.usage import simulate_usage
 from kube32_sim.options import ServeOptions, parse_webhook_routes
 from kube32_sim.options.admission import UNSIMULATED_PLUGINS
+from kube32_sim.options.releases import USE_RELEASE_0_2
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.watch import WatchBroadcaster
 
@@ -299,6 +300,7 @@ def build_admission_config(options: ServeOptions) -> AdmissionConfig:
         ),
         token_volumes=profile.api.token_volumes,
         unreconciled_warnings=profile.has_controllers,
+        release_remedy=None if profile.traits.has_upstream_workloads else USE_RELEASE_0_2,
         controllers=frozenset(profile.controllers),
         storage_provisioners=frozenset(options.storage_provisioners),
         sim_annotations=not _is_bare_api_server(options),

@@ -16,6 +16,9 @@ def parse_release(version: str) -> Release:
 RELEASES = {parse_release(item.version): item for item in FIRMWARES.values() if item is not BASELINE}
 NEWEST_FIRMWARE = RELEASES[max(RELEASES)]
 
+USE_RELEASE_0_2 = "use --firmware 0.2 for newer boards"
+"""The remedy in a message about something that only older firmware lacks. Its subject is "kube32 before 0.2"."""
+
 
 def find_server_firmware(version: str) -> Firmware | None:
     """Return the firmware that comes closest to a server's `kube32Version`, or None if that names no release."""

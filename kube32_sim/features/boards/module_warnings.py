@@ -18,6 +18,7 @@ from kube32_sim.features.boards.pod_targets import is_meant_for_board, list_linu
 from kube32_sim.kubelet.runtime.behaviors import BehaviorSet
 from kube32_sim.kubelet.state.pod import PROBE_FIELDS
 from kube32_sim.options import Firmware, KubeletRules
+from kube32_sim.options.releases import USE_RELEASE_0_2
 from kube32_sim.scheduler.kube32.model import KUBE32
 from kube32_sim.storage.interface import Store
 
@@ -197,7 +198,7 @@ class ModuleCheck:
             if unreleased := [name for name in modules.UNRELEASED_FUNCTIONS if f"env.{name}" in imports]:
                 yield (
                     f"image {image}: the module imports {', '.join(unreleased)}, which kube32 0.1.0 does not provide; "
-                    "avoid these host functions, or upgrade the boards to kube32 0.2"
+                    f"avoid these host functions, or {USE_RELEASE_0_2}"
                 )
         if self._is_endless_job(pod, source, write):
             yield _describe_endless_job(image)

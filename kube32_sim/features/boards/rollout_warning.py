@@ -5,6 +5,7 @@ from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.output.terminal import format_noun_and_names
 from kube32_sim.apis.kube32.canaries import CANARY_FIELDS
 from kube32_sim.apiserver.registry.write import KindHook, Write
+from kube32_sim.options.releases import USE_RELEASE_0_2
 from kube32_sim.storage.interface import Store
 
 
@@ -21,8 +22,9 @@ class RolloutWarningHook(KindHook):
         if not existing or get_name(write.obj) in existing:
             return
         write.warnings.append(
-            "kube32 acts only on the oldest FirmwareRollout, even a finished one, so real boards would mark this one "
-            f"Failed; delete {format_noun_and_names('rollout', existing)} before you create another"
+            "kube32 before 0.2 acts only on the oldest FirmwareRollout, even a finished one, so real boards would mark "
+            f"this one Failed; delete {format_noun_and_names('rollout', existing)} before you create another, or "
+            f"{USE_RELEASE_0_2}"
         )
 
 

@@ -32,8 +32,10 @@ from kube32_sim.features.strict.warnings import read_with_warning
 from kube32_sim.features.why.diagnosis import describe_finalizer_wait
 from kube32_sim.kubelet.runtime.explain import explain_containers
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
+from kube32_sim.options.releases import USE_RELEASE_0_2
 
 _USE_KUBERNETES = "use --profile kubernetes to simulate Kubernetes"
+_USE_LATER_WORKLOADS = f"{USE_RELEASE_0_2}, or {_USE_KUBERNETES}"
 _HELM_WAITS_FOR_ADDRESS = (
     "on a board, this --wait never ends, because kube32 gives a Service no cluster IP; "
     "set clusterIP to None, or use Helm 4's plain --wait"
@@ -70,9 +72,9 @@ class KubectlHints:
                     "rollout", "status", "deployment", "-n", context.info.namespace
                 )
                 raise errors.bad_request(
-                    "Helm would wait forever for a ReplicaSet, which kube32 never creates; "
+                    "Helm would wait forever for a ReplicaSet, which kube32 before 0.2 never creates; "
                     f"omit --wait and --atomic and run `{status}` instead, use Helm 4's plain --wait, "
-                    f"or {_USE_KUBERNETES}"
+                    f"{_USE_LATER_WORKLOADS}"
                 )
             elif self.checks_helm_services and (service := self._find_service_that_helm_awaits(context, accept)):
                 if not service["spec"].get("clusterIP"):
@@ -159,9 +161,15 @@ class KubectlHints:
         """Return the warning for a successful read, or ""."""
         match command.split(), context.info.plural:
             case ["rollout", "history" | "undo"], "replicasets" | "controllerrevisions" if self.has_kube32_workloads:
-                return f"kube32 keeps no rollout history; to go back, apply the earlier manifest, or {_USE_KUBERNETES}"
+                return (
+                    "kube32 before 0.2 keeps no rollout history; to go back, apply the earlier manifest, "
+                    f"{_USE_LATER_WORKLOADS}"
+                )
             case ["rollout", "status"], "statefulsets" if self.has_kube32_workloads:
-                return f"kube32 has no StatefulSet controller, so this rollout will not finish; {_USE_KUBERNETES}"
+                return (
+                    "kube32 before 0.2 has no StatefulSet controller, so this rollout will not finish; "
+                    f"{_USE_LATER_WORKLOADS}"
+                )
             case ["top", _], _ if context.info.group == "metrics.k8s.io":
                 return self._explain_zero_usage(context, _list_metrics(response.body)) or ""
             case ["attach"], "pods" if context.info.verb == "get":

@@ -20,6 +20,7 @@ from kube32_sim.features.boards.pod_targets import is_meant_for_board
 from kube32_sim.features.boards.pod_warnings import has_workload_owner
 from kube32_sim.features.strict.fields import (
     POD_SPEC,
+    Field,
     Table,
     When,
     find_fields,
@@ -29,6 +30,8 @@ from kube32_sim.features.strict.fields import (
 )
 from kube32_sim.options import Firmware
 from kube32_sim.options.embedded_modules import MODULE_NAMES
+from kube32_sim.options.firmware import RELEASE_0_2
+from kube32_sim.options.releases import USE_RELEASE_0_2
 from kube32_sim.storage.interface import Store
 
 MAX_NAMED_FIELDS = 10  # in one warning
@@ -104,7 +107,7 @@ class FieldCheck(NamedTuple):
         if (pod := _get_pod(resource, obj)) is not None:
             return self._describe_pod_fields(resource, pod, scheduling_group)
         return {
-            path: f"{field.effect}; {field.remedy}"
+            path: _describe_field(field)
             for path, field in find_fields(obj, _select_warned_fields(self.firmware).of_objects[resource])
             if field.when is When.ALWAYS or self.strict
         }
@@ -128,13 +131,19 @@ class FieldCheck(NamedTuple):
             return {}
         alternative = "" if needs_board else f", or use {get_linux_option(self.scheduler)} for Linux nodes"
         prefix = ".".join((*POD_TEMPLATE_PATHS.get(resource, ()), "spec."))
-        return {prefix + path: f"{field.effect}; {field.remedy}{alternative}" for path, field in found}
+        return {prefix + path: _describe_field(field) + alternative for path, field in found}
 
     def _runs_module(self, pod: JsonObject) -> bool:
         """Return whether a pod's image is a module. Without strict mode, only `wasm://` tells it from a placeholder."""
         if modules.get_image(pod).startswith("wasm://"):
             return True
         return self.strict and modules.find_module_source(pod, MODULE_NAMES).kind != "missing"
+
+
+def _describe_field(field: Field) -> str:
+    if field.is_read_by(RELEASE_0_2):
+        return f"before 0.2, {field.effect}; {field.remedy}, or {USE_RELEASE_0_2}"
+    return f"{field.effect}; {field.remedy}"
 
 
 def format_warnings(messages: Mapping[str, str]) -> list[str]:

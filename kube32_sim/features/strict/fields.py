@@ -81,6 +81,10 @@ class Field(NamedTuple):
         """Return this entry for the firmwares that lack `fact`. The others have `then`, or else read the field."""
         return self._replace(successor=(fact, then or READ))
 
+    def is_read_by(self, firmware: Firmware) -> bool:
+        """Return whether a later firmware acts on the field."""
+        return _resolve_entry(self, firmware) is READ
+
     def unless(self, value: object) -> Field:
         """Return this entry with one more harmless value."""
         return self._replace(harmless=(*self.harmless, value))

@@ -16,6 +16,7 @@ from kube32_sim.features.strict.fields import (
     select_fields,
 )
 from kube32_sim.options import BASELINE, Firmware
+from kube32_sim.options.firmware import RELEASE_0_2
 from kube32_sim.scheduler.algorithms import load_algorithm
 from kube32_sim.scheduler.cache import SchedulerCache
 from kube32_sim.scheduler.interface import SchedulingAlgorithm
@@ -46,11 +47,13 @@ class Differences(NamedTuple):
     Attributes:
         is_ignored_here: This server also ignores one of their fields, or the whole object.
         needs_kestrel: This server ignores one of their fields, and Kestrel would handle all of them.
+        needs_release_0_2: One of them does not apply to kube32 0.2.
     """
 
     messages: list[str]
     is_ignored_here: bool = False
     needs_kestrel: bool = False
+    needs_release_0_2: bool = False
 
 
 @cache
@@ -78,6 +81,7 @@ def describe_ignored_fields(group_resource: GroupResource, body: Any, rules: War
 def _find_differences(group_resource: GroupResource, body: Any, rules: WarningRules) -> Differences:
     fields: list[tuple[str, bool]] = []  # each path, and whether the scheduler handles it
     availability: list[str] = []  # the paths that only a rollout ignores
+    read_by_0_2 = {"spec.taints"}
     numbers: list[str] = []
     expects_eviction = False
     firmware = rules.firmware
@@ -87,6 +91,8 @@ def _find_differences(group_resource: GroupResource, body: Any, rules: WarningRu
         skip_defaults = bool(get_nested(obj, "metadata.uid")) or not rules.checks_defaults
         for path, field in find_fields(obj, table, skip_defaults=skip_defaults):
             fields.append((path, path.rpartition(".")[2] in rules.scheduler.handled_fields))
+            if field.is_read_by(RELEASE_0_2):
+                read_by_0_2.add(path)
             if field.effect == AVAILABILITY.effect:
                 availability.append(path)
         spec = get_nested(obj, "spec")
@@ -101,16 +107,26 @@ def _find_differences(group_resource: GroupResource, body: Any, rules: WarningRu
                 numbers += _find_unquoted_quantities(get_nested(container, "resources"), "requests", "limits")
     named = [path for path, is_honored in fields if rules.strict or not is_honored]
     ignored = [path for path in named if path not in availability]
-    messages = [f"real kube32 ignores {_format_names(ignored)}"] if ignored else []
-    messages += [f"in kube32, {path} {AVAILABILITY.effect}" for path in dict.fromkeys(availability)]
+    always_ignored = [path for path in ignored if path not in read_by_0_2]
+    messages = [f"real kube32 ignores {_format_names(always_ignored)}"] if always_ignored else []
+    before_0_2 = []
+    if paths := [path for path in ignored if path in read_by_0_2]:
+        before_0_2.append(f"real kube32 before 0.2 ignores {_format_names(paths)}")
+    before_0_2 += [f"in kube32 before 0.2, {path} {AVAILABILITY.effect}" for path in dict.fromkeys(availability)]
     if expects_eviction:
-        messages.append("in kube32, your own NoExecute taint evicts no pods, so drain the node to empty it")
-    if numbers and rules.checks_quantities and not firmware.api.reads_unquoted_quantities:
-        messages.append(
-            "the simulator counts an unquoted number, but real kube32 reads it as 0; for real boards, you must quote "
-            + _format_names(numbers)
+        before_0_2.append(
+            "in kube32 before 0.2, your own NoExecute taint evicts no pods, so drain the node to empty it"
         )
-    return Differences(messages, is_ignored_here=expects_eviction or not all(is_honored for _, is_honored in fields))
+    if numbers and rules.checks_quantities and not firmware.api.reads_unquoted_quantities:
+        before_0_2.append(
+            "the simulator counts an unquoted number, but real kube32 before 0.2 reads it as 0; for real boards, you "
+            f"must quote {_format_names(numbers)}"
+        )
+    return Differences(
+        messages + before_0_2,
+        is_ignored_here=expects_eviction or not all(is_honored for _, is_honored in fields),
+        needs_release_0_2=bool(before_0_2),
+    )
 
 
 def _format_names(names: list[str]) -> str:

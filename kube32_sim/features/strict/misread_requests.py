@@ -17,10 +17,11 @@ from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestC
 from kube32_sim.apiserver.endpoints.responses import build_warning_header
 from kube32_sim.features.strict import surface
 from kube32_sim.features.strict.warnings import read_with_warning
+from kube32_sim.options.releases import USE_RELEASE_0_2
 
 _DRY_RUN_WARNING = (
-    "kube32 ignores dryRun in an Eviction's deleteOptions, so real boards would evict the pod; "
-    "drain with --dry-run=client, or put dryRun=All in the query"
+    "kube32 before 0.2 ignores dryRun in an Eviction's deleteOptions, so real boards would evict the pod; "
+    f"drain with --dry-run=client, put dryRun=All in the query, or {USE_RELEASE_0_2}"
 )
 
 
@@ -81,8 +82,9 @@ def wrap_with_put_warning(handler: HandlerFunc, endpoint: Endpoint, target: Requ
         # The strict filter sets `context.strict` inside the handler, unless the client is exempt.
         if context.strict and (missing := await _list_missing_fields(context)):
             text = (
-                f"kube32 stores the body of a PUT as it is, so on real boards the {target.resource_type.kind} would "
-                f"lose these fields: {', '.join(missing)}; set them in the body, or use PATCH"
+                "kube32 before 0.2 stores the body of a PUT as it is, so on real boards the "
+                f"{target.resource_type.kind} would lose these fields: {', '.join(missing)}; set them in the body, "
+                f"use PATCH, or {USE_RELEASE_0_2}"
             )
             response.headers.add(*build_warning_header(text))
         return response

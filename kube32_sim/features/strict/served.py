@@ -1,6 +1,6 @@
 """Define the resources that each version of kube32 serves, and the requests that it accepts for them."""
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from functools import cache
 from typing import Any, NamedTuple
 
@@ -46,8 +46,10 @@ from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis import sim
 from kube32_sim.features.strict.refusals import ROLE_BINDINGS
 from kube32_sim.features.strict.refused_bodies import check_values, drop_nulls
-from kube32_sim.features.strict.surface import BODY_VERBS, BodyForm
+from kube32_sim.features.strict.surface import BODY_VERBS, BodyForm, OlderFirmwareError
 from kube32_sim.options import Firmware
+from kube32_sim.options.firmware import RELEASE_0_2
+from kube32_sim.options.releases import is_newer
 
 _READ_ONLY = ("get", "list")
 _NEEDS = "kube32.io/needs"  # the hardware that a running module has asked for
@@ -152,6 +154,7 @@ class ServedApi:
     """
 
     def __init__(self, firmware: Firmware) -> None:
+        self._firmware = firmware
         self._api = firmware.api
         self.resources: Mapping[GroupResource, ServedResource] = _list_resources(firmware)
         self.persisted = frozenset(resource for resource, served in self.resources.items() if served.persisted)
@@ -171,6 +174,15 @@ class ServedApi:
 
     def check_resource(self, info: RequestInfo) -> ApiError | None:
         """Check the path and verb of a resource request."""
+        error = self._check_path(info)
+        return error and self._compare_with_0_2(error, lambda later: later._check_path(info))
+
+    def _compare_with_0_2(self, error: ApiError, check: Callable[[ServedApi], ApiError | None]) -> ApiError:
+        """Return an error that names kube32 0.2 if that passes the `check` which this firmware has failed."""
+        is_accepted = is_newer(RELEASE_0_2, self._firmware) and check(get_served_api(RELEASE_0_2)) is None
+        return OlderFirmwareError(error) if is_accepted else error
+
+    def _check_path(self, info: RequestInfo) -> ApiError | None:
         served = self.find(info.group, info.version, info.plural)
         if served is None:
             name = errors.qualify_resource(info.group, info.plural)
@@ -193,6 +205,10 @@ class ServedApi:
         if info.verb not in BODY_VERBS:
             return None
         content_type = request.headers.get(hdrs.CONTENT_TYPE, "").lower()
+        error = self._check_media_type(content_type, info)
+        return error and self._compare_with_0_2(error, lambda later: later._check_media_type(content_type, info))
+
+    def _check_media_type(self, content_type: str, info: RequestInfo) -> ApiError | None:
         if "apply-patch" in content_type:
             return self._check_apply(info)
         if "protobuf" in content_type and not self._accepts_protobuf(info):
@@ -200,11 +216,11 @@ class ServedApi:
         return None
 
     def _check_apply(self, info: RequestInfo) -> ApiError | None:
-        if not self._api.has_server_side_apply:
-            return errors.unsupported_media_type("kube32 does not support server-side apply")
         if info.subresource or not self.resources[info.group, info.plural].can_be_applied:
             target = f"{info.plural}/{info.subresource}".removesuffix("/")
             return errors.unsupported_media_type(f"kube32 does not support server-side apply of {target}")
+        if not self._api.has_server_side_apply:
+            return errors.unsupported_media_type("kube32 does not support server-side apply")
         return None
 
     def _accepts_protobuf(self, info: RequestInfo) -> bool:

@@ -14,6 +14,7 @@ from kube32_sim.apis import sim
 from kube32_sim.apiserver.endpoints import bodies
 from kube32_sim.apiserver.endpoints.request_context import RequestContext
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
+from kube32_sim.options.releases import USE_RELEASE_0_2
 
 type BodyForm = Literal["create", "replace", "apply", "merge", "strategic", "json", "protobuf"]
 """What a body is: a new or a whole object in JSON, one of the four kinds of patch, or an object in protobuf."""
@@ -57,9 +58,21 @@ def is_from_controller(request: WriteRequest) -> bool:
     return request.http_request is None and request.user.name.startswith(_CONTROLLER_USER_PREFIX)
 
 
+class OlderFirmwareError(ApiError):
+    """A refusal of something that kube32 0.2 has. `problem` is the message without its remedy."""
+
+    def __init__(self, error: ApiError) -> None:
+        self.problem = error.message.replace("kube32", "kube32 before 0.2", 1)
+        super().__init__(error.code, error.reason, f"{self.problem}; {USE_RELEASE_0_2}", error.details)
+
+
 def describe_rejection(error: ApiError) -> str:
-    """Return the warning for a request that is not strict, and that kube32 would answer with `error`."""
-    return f"{error.message}, so real boards would reject this request"
+    """Return the warning for a request that is not strict, and that kube32 would answer with `error`.
+
+    For an `OlderFirmwareError`, the caller adds the remedy.
+    """
+    problem = error.problem if isinstance(error, OlderFirmwareError) else error.message
+    return f"{problem}, so real boards would reject this request"
 
 
 def _is_file_upload(info: RequestInfo) -> bool:

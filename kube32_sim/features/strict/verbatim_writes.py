@@ -5,6 +5,7 @@ from kube32_sim.apimachinery.meta import get_nested, omit_fields
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.registry.write import KindHook, Write
 from kube32_sim.options import Firmware
+from kube32_sim.options.releases import USE_RELEASE_0_2
 
 
 class VerbatimWriteHook(KindHook):
@@ -38,8 +39,8 @@ def _check_defaults(write: Write, firmware: Firmware) -> str | None:
     lacks_strategy = resource == DAEMONSETS and not get_nested(write.obj, "spec.updateStrategy.type")
     if lacks_strategy and not firmware.traits.has_upstream_workloads:
         return (
-            "spec.updateStrategy.type: kube32 sets no default, so on a real board, `kubectl rollout status` of this "
-            "DaemonSet fails; set it to RollingUpdate"
+            "spec.updateStrategy.type: kube32 before 0.2 sets no default, so on a real board, `kubectl rollout status` "
+            f"of this DaemonSet fails; set it to RollingUpdate, or {USE_RELEASE_0_2}"
         )
     lacks_limit = resource == DAEMONSETS and _rolls_without_limit(write.obj)
     if lacks_limit and _is_from_helm_3(write):
@@ -94,6 +95,6 @@ def _check_node_status(write: Write) -> str | None:
     if all(get_nested(write.obj, path) == get_nested(write.old, path) for path in paths):
         return None
     return (
-        "on kube32, a PUT of a Node's status replaces the whole Node, which erases the labels and the cordon that the "
-        "body lacks; use PATCH instead"
+        "on kube32 before 0.2, a PUT of a Node's status replaces the whole Node, which erases the labels and the "
+        f"cordon that the body lacks; use PATCH instead, or {USE_RELEASE_0_2}"
     )

@@ -30,11 +30,13 @@ from kube32_sim.features.strict.ignored_fields import (
 )
 from kube32_sim.features.strict.refused_bodies import may_have_refused_values
 from kube32_sim.features.strict.served import ServedApi, get_served_api
+from kube32_sim.options.releases import USE_RELEASE_0_2
 
 _HARDWARE_RESOURCE = re.compile(rb'"(?:requests|limits)":\{[^{}]*"(?:esp32\.io|esp\.io|hardware\.kube32\.io)/')
 _NO_LOCK_WARNING = (
-    "kube32 accepts a second create and a stale update of a Lease, so on real boards it is no lock, and several "
-    "clients can win; run one copy of the program without the Lease, or use --profile kubernetes to simulate Kubernetes"
+    "kube32 before 0.2 accepts a second create and a stale update of a Lease, so on real boards it is no lock, and "
+    f"several clients can win; run one copy of the program without the Lease, {USE_RELEASE_0_2}, or use "
+    "--profile kubernetes to simulate Kubernetes"
 )
 
 
@@ -76,6 +78,8 @@ def wrap_with_read_warning(
         (text,) = _describe_rejection(error)
         if info.subresource == "status" and error.code == 404:
             text += "; read the object itself, which includes its status"
+        if isinstance(error, surface.OlderFirmwareError):
+            text += f"; {USE_RELEASE_0_2}"
         return await read_with_warning(handler, context, accept, text)
 
     return handle_read
@@ -139,13 +143,15 @@ def add_board_warning(
     served = get_served_api(rules.firmware)
     error = served.check_manifest(verb, resource_type, body) or _check_stored_size(served, group_resource, result)
     messages = _describe_rejection(error)
+    is_served_later = isinstance(error, surface.OlderFirmwareError)
     if error is None and verb == "create" and (error := served.check_write(verb, resource_type, body, form="create")):
         messages.append(f"{error.message}, so real boards would reject this object from Helm 3, which sends nulls")
     ignored = Differences([], is_ignored_here=_lacks_controller(served, group_resource))
     if group_resource in get_ignored_fields(rules.firmware):
         ignored = _describe_ignored_fields(group_resource, body, result, rules)
         messages += (*ignored.messages, *_find_wasm_config_errors(blobs, result))
-    return _merge_warnings(warnings, ignored._replace(messages=messages), result) if messages else list(warnings)
+    differences = ignored._replace(messages=messages, needs_release_0_2=ignored.needs_release_0_2 or is_served_later)
+    return _merge_warnings(warnings, differences, result) if messages else list(warnings)
 
 
 def list_ignored_field_warnings(
@@ -184,7 +190,12 @@ def _find_differences(context: RequestContext, data: bytes, result: bytes, rules
             ignored = _describe_ignored_fields(group_resource, body, result, rules)
     if error is None and data:
         error = _check_stored_size(served, group_resource, result)
-    return ignored if error is None else ignored._replace(messages=_describe_rejection(error) + ignored.messages)
+    if error is None:
+        return ignored
+    return ignored._replace(
+        messages=_describe_rejection(error) + ignored.messages,
+        needs_release_0_2=ignored.needs_release_0_2 or isinstance(error, surface.OlderFirmwareError),
+    )
 
 
 def _lacks_controller(served: ServedApi, group_resource: GroupResource) -> bool:
@@ -251,8 +262,11 @@ def _merge_warnings(warnings: Sequence[str], differences: Differences, result: b
     only if this server ignores a field, or lacks the kind's controller, and never for an object that uses pins.
     """
     merged = [text for text in warnings if text.startswith(WARNING_PREFIX)]
-    remedies = ["use --profile kestrel to apply such scheduling rules"] if differences.needs_kestrel else []
+    remedies = [USE_RELEASE_0_2] if differences.needs_release_0_2 else []
+    if differences.needs_kestrel:
+        remedies.append("use --profile kestrel to apply such scheduling rules")
     if differences.is_ignored_here and not _HARDWARE_RESOURCE.search(result):
         remedies.append("use --profile kubernetes to simulate Kubernetes")
     advice = [", or ".join(remedies)] if remedies else []
-    return [*(text for text in warnings if text not in merged), "; ".join(differences.messages + advice + merged)]
+    unreconciled = [text.removesuffix(f"; {USE_RELEASE_0_2}") for text in merged]  # The advice has that remedy.
+    return [*(text for text in warnings if text not in merged), "; ".join(differences.messages + advice + unreconciled)]

@@ -8,6 +8,7 @@ from kube32_sim.apis import kube32
 from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.apis.kube32.strategy import get_rollout_digest, is_rollout_displaced, is_rollout_timed_out
 from kube32_sim.apis.sim.annotations import FAULT, get_node_fault
+from kube32_sim.options.releases import USE_RELEASE_0_2
 
 KIND = "FirmwareRollout"
 HANDSHAKE = 'follow "Firmware updates" in docs/how-to/external-kubelet.md'
@@ -87,8 +88,9 @@ def find_hint(rollout: JsonObject, node: JsonObject | None, commands: Commands) 
     """
     if is_rollout_displaced(rollout):
         return (
-            "kube32 acts only on the oldest FirmwareRollout, even a finished one; delete the older ones, then delete "
-            f"{get_name(rollout)} and create it again, because a failed rollout never continues"
+            "kube32 before 0.2 acts only on the oldest FirmwareRollout, even a finished one; delete the older ones, "
+            f"then delete {get_name(rollout)} and create it again, because a failed rollout never continues; "
+            f"{USE_RELEASE_0_2}"
         )
     if (rollout.get("status") or {}).get("phase") == "Paused":
         patch = ("patch", "firmwarerollout", get_name(rollout), "--type=merge", "-p", '{"spec":{"paused":false}}')

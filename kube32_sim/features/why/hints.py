@@ -18,6 +18,7 @@ from kube32_sim.features.why.objects import describe_failed_pods, describe_final
 from kube32_sim.features.why.reported_status import describe_node_mistakes
 from kube32_sim.kubelet.state.rejection import IMAGE_ERROR
 from kube32_sim.options import ServeOptions, get_firmware
+from kube32_sim.options.releases import USE_RELEASE_0_2
 
 if TYPE_CHECKING:
     from kube32_controllers.common.scheduler import Scheduler
@@ -66,8 +67,9 @@ class PodAdvisor:
         yield from self._explain_toleration(pods, may_list_nodes=may_list_nodes, was_evicted=was_evicted)
         if not traits.has_upstream_workloads and any(map(_is_restarting_job_pod, pods)):
             yield (
-                "in kube32, restarts under restartPolicy: OnFailure do not count toward backoffLimit, so they never "
-                "fail a Job; to count each failure, create the Job with restartPolicy: Never"
+                "in kube32 before 0.2, restarts under restartPolicy: OnFailure do not count toward backoffLimit, so "
+                "they never fail a Job; to count each failure, create the Job with restartPolicy: Never, or "
+                f"{USE_RELEASE_0_2}"
             )
 
     def _explain_waiting_victims(self, pods: Sequence[JsonObject]) -> Iterator[str]:

@@ -20,6 +20,7 @@ from kube32_sim.features.why.reported_status import CONDITION_STATUSES
 from kube32_sim.kubelet.runtime.interface import is_wasm_container
 from kube32_sim.options import Traits
 from kube32_sim.options.embedded_modules import MODULE_NAMES
+from kube32_sim.options.releases import USE_RELEASE_0_2
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import StoredObject
 
@@ -127,7 +128,9 @@ def describe_conditions(kind: str, obj: JsonObject) -> Iterator[str]:
 def describe_missing_controller(registry: Registry, resource: GroupResource, obj: JsonObject) -> Sequence[str]:
     """Repeat the warning that an object got when it was created, if the simulator does not act on it."""
     config = registry.admission_config
-    return get_creation_warnings(resource, obj, config.controllers) if config.unreconciled_warnings else ()
+    if not config.unreconciled_warnings:
+        return ()
+    return get_creation_warnings(resource, obj, config.controllers, release_remedy=config.release_remedy)
 
 
 def describe_failed_pods(pods: Iterable[JsonObject], commands: Commands, *, traits: Traits) -> list[str]:
@@ -139,7 +142,8 @@ def describe_failed_pods(pods: Iterable[JsonObject], commands: Commands, *, trai
         kind = (get_controller_of(pod) or {}).get("kind")
         if kind in ("Deployment", "DaemonSet") and not traits.has_upstream_workloads:
             remedy = (
-                f"kube32 never replaces a failed pod of an unchanged {kind}; fix the cause, and then delete the pod"
+                f"kube32 before 0.2 never replaces a failed pod of an unchanged {kind}; {USE_RELEASE_0_2}, or "
+                "fix the cause, and then delete the pod"
             )
         elif kind is None and pod["status"].get("reason"):  # Without a reason, its containers have simply exited.
             remedy = "a failed pod is never retried or replaced; fix the cause, delete the pod, and create it again"

@@ -89,7 +89,8 @@ def test_rollout_history_is_empty_and_undo_fails(kubectl):
     assert "REVISION" not in kubectl("rollout", "history", "deployment/web")
     assert kubectl("rollout", "history", "deployment/web").endswith("No rollout history found.\n")
     warning = (
-        "Warning: kube32 keeps no rollout history; to go back, apply the earlier manifest, "
+        "Warning: kube32 before 0.2 keeps no rollout history; to go back, apply the earlier manifest, "
+        "use --firmware 0.2 for newer boards, "
         "or use --profile kubernetes to simulate Kubernetes\n"
     )
     assert kubectl.fails("rollout", "undo", "deployment/web") == warning + (

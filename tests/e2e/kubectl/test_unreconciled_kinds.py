@@ -5,7 +5,8 @@ import json
 from tests.support.objects import workload
 
 WARNING = (
-    "Warning: kube32 does not serve statefulsets.apps, so real boards would reject this request; "
+    "Warning: kube32 before 0.2 does not serve statefulsets.apps, so real boards would reject this request; "
+    "use --firmware 0.2 for newer boards, or "
     "use --profile kubernetes to simulate Kubernetes"
 )
 

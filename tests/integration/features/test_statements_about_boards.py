@@ -55,7 +55,6 @@ TRUE_OF_EVERY_FIRMWARE = (
     "gives a LoadBalancer Service no external address",
     # Texts that a firmware's tables complete
     "real kube32 ignores {}",
-    "in kube32, {} {}",
     "kube32 does not serve {}",
     "kube32 does not support {} on {}",
     "accepts {} only in JSON",
@@ -65,6 +64,7 @@ TRUE_OF_EVERY_FIRMWARE = (
     "uploads new lines shortly after",
     "kube32 has no garbage collector",
     "kube32 ignores --cascade=orphan",
+    "which the fault stopped only cuts off",
     "does not serve /watch/ paths",
     "kube32 requires the request body",
     "kube32 requires metadata.name",
@@ -89,6 +89,8 @@ TRUE_OF_EVERY_FIRMWARE = (
     "use up the board's memory with pods",
 )
 CHECKED_ELSEWHERE = {
+    "kube32 before 0.2": EARLY,
+    "node {} runs kube32 {}": EVERY_FIRMWARE,
     "shows that this board runs kube32": ("baseline",),
     "still reports the same allocatable memory": ("baseline",),
     "which kube32 0.1.0 does not provide": EARLY,
@@ -109,7 +111,7 @@ RESPONSE_TEXTS = {
     "ignores dryRun in an Eviction": EARLY,
     "stores the body of a PUT as it is": EARLY,
     "replaces the whole Node": EARLY,
-    "spec.updateStrategy.type: kube32 sets no default": EARLY,
+    "spec.updateStrategy.type: kube32 before 0.2 sets no default": EARLY,
     "accepts a second create and a stale update": EARLY,
     "acts only on the oldest FirmwareRollout": EARLY,
     "keeps no rollout history": EARLY,
@@ -122,7 +124,7 @@ RESPONSE_TEXTS = {
     "PersistentVolumeClaims but does not bind them": EARLY,
     "the scheduler prefers no node": EARLY,
     "does not support server-side apply": EVERY_FIRMWARE,
-    "does not support server-side apply of nodes": LATE,
+    "does not support server-side apply of nodes": EVERY_FIRMWARE,
     "lets only a Deployment write its ReplicaSets": LATE,
     "runs one FirmwareRollout at a time": LATE,
     "allows no labels, annotations or spec": LATE,
@@ -213,13 +215,18 @@ def list_provocations():
 
 @pytest.mark.parametrize("firmware", EVERY_FIRMWARE)
 async def test_responses_have_the_texts_of_their_firmware(firmware):
-    said = ""
+    said = []
     for strict in (False, True):
         # The first FirmwareRollout has no image, so its controller would end it before the second is created.
         engine = Engine(clock="virtual", firmware=firmware, strict=strict, controllers="*,-firmware-rollout")
         async with engine as cluster, connected(cluster.port) as api:
             for method, path, body, headers in list_provocations():
                 response = await api(method, path, body, **headers)
-                said += "\n".join(response.headers.get("warning", []))
-                said += response.json()["message"] if response.status >= 400 else ""
-    assert {text for text in RESPONSE_TEXTS if text in said} == select(RESPONSE_TEXTS, firmware)
+                said += response.headers.get("warning", [])
+                said += [response.json()["message"]] if response.status >= 400 else []
+    assert {text for text in RESPONSE_TEXTS if text in "\n".join(said)} == select(RESPONSE_TEXTS, firmware)
+    # kube32 0.2 refuses a second claim too, in other words.
+    only_early = select(RESPONSE_TEXTS, "0.1") - select(RESPONSE_TEXTS, "0.2") - {"keep one claim in spec.volumes"}
+    about_early = [message for message in said if any(text in message for text in only_early)]
+    assert [message for message in about_early if message.count("use --firmware 0.2") != 1] == []
+    assert [message for message in said if "--firmware" in message and firmware == "0.2"] == []

@@ -224,7 +224,9 @@ def _select_simulation_warnings(
     is_local_claim = group_resource == CLAIMS and config.binds_local_claims
     if config.unreconciled_warnings and verb == "create" and not is_local_claim:
         collectors.append(
-            lambda obj, old, context: unreconciled_kinds.get_creation_warnings(group_resource, obj, config.controllers)
+            lambda obj, old, context: unreconciled_kinds.get_creation_warnings(
+                group_resource, obj, config.controllers, release_remedy=config.release_remedy
+            )
         )
     if group_resource == CLAIMS and "persistentvolume-binder" in config.controllers:
         collectors.append(lambda obj, old, context: storage.collect_claim_warnings(obj, old, context, config))

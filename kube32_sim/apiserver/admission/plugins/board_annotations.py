@@ -60,12 +60,17 @@ def find_errors(
                 yield errors.invalid_value(field, text if len(text) <= 80 else f"{text[:40]}...", problem)
 
 
+def _describe_effect(name: str, config: AdmissionConfig) -> str:
+    has_remedy = name == _PREFER_NODES and config.release_remedy is not None
+    return _UNSIMULATED_EFFECTS[name] + (f", or {config.release_remedy}" if has_remedy else "")
+
+
 def collect_warnings(
     obj: JsonObject, old: JsonObject | None, context: WriteContext, config: AdmissionConfig
 ) -> list[str]:
     """Return a warning for each new or changed annotation that has an effect in kube32, but not in the simulator."""
     return [
-        f"{path}[{name}] is not simulated: {_UNSIMULATED_EFFECTS[name]}"
+        f"{path}[{name}] is not simulated: {_describe_effect(name, config)}"
         for path in ANNOTATION_PATHS[context.resource_type.group_resource]
         for name, text in (get_nested(obj, path) or {}).items()
         if name in _UNSIMULATED_EFFECTS

@@ -28,6 +28,7 @@ class AdmissionConfig:
         require_default_account: ServiceAccount admission also rejects a pod if the `default` account is missing.
         token_volumes: ServiceAccount admission mounts the account's token in a pod's containers.
         unreconciled_warnings: Warn on the creation of objects that no controller acts on.
+        release_remedy: How to get the controllers and rules of kube32 0.2, if the server has an older firmware.
         controllers: Names of the running controllers, whose kinds need no such warning.
         storage_provisioners: The further provisioners that are simulated, whose claims need no warning.
         sim_annotations: Reject simulator annotations with an unknown name or an invalid value.
@@ -52,6 +53,7 @@ class AdmissionConfig:
     require_default_account: bool = False
     token_volumes: bool = False
     unreconciled_warnings: bool = False
+    release_remedy: str | None = None
     controllers: frozenset[str] = frozenset()
     storage_provisioners: frozenset[str] = frozenset()
     sim_annotations: bool = False

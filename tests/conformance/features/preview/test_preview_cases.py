@@ -218,7 +218,7 @@ def test_preview_of_boards_starts_with_the_servers_warnings(run_cli, question):
     module, affinity, *_ = result.stderr.splitlines()
     assert result.exit_code == 0
     assert module.startswith("Warning: Deployment/alarm: a board fails this pod with ErrImagePull")
-    assert "real kube32 ignores spec.template.spec.affinity" in affinity
+    assert "kube32 before 0.2 ignores spec.template.spec.affinity" in affinity
 
 
 @pytest.mark.parametrize(
@@ -228,7 +228,7 @@ def test_preview_of_boards_starts_with_the_servers_warnings(run_cli, question):
 def test_unserved_kind_is_rejected_only_by_a_strict_preview(run_cli, options, exit_code, prefix):
     result = run_cli("preview", "-f", find_case("strict-preview-approves-unserved-kind"), "--nodes", "2", *options)
     assert result.exit_code == exit_code
-    assert f"{prefix}: kube32 does not serve serviceaccounts" in result.stderr
+    assert f"{prefix}: kube32 before 0.2 does not serve serviceaccounts" in result.stderr
 
 
 def test_preview_counts_running_pods(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

@@ -30,7 +30,7 @@ from tests.conformance.kube32.server import WITHOUT_RETRIES, Server
 def unquoted_quantity(server: Server) -> None:
     server.create(NODES, node())
     response = server.post(PODS, pod("p", {"memory": "16Ki", "esp32.io/gpio": 1}))
-    server.expect_warning(response, "real kube32 reads it as 0", firmwares=BEFORE_0_2)
+    server.expect_warning(response, "reads it as 0", firmwares=BEFORE_0_2)
     server.note("bound to a node without pins", get_node(response.body) == "a")
 
 

@@ -61,7 +61,7 @@ async def test_only_kube32_publishes_the_sd_volume_source(lenient, wire):
 async def test_wasm_pod_with_probe_without_handler_runs_with_a_warning(strict):
     async with Engine(nodes=1, clock="virtual", strict=strict) as cluster, connected(cluster.port) as send:
         response = await send("POST", PODS, pod("p", spec={"containers": [PROBED]}))
-        assert "livenessProbe: a board runs no probes" in response.header("warning")
+        assert "livenessProbe: before 0.2, a board runs no probes" in response.header("warning")
         await cluster.advance(2)
         assert (await send("GET", f"{PODS}/p")).json()["status"]["phase"] == "Running"
 

@@ -54,5 +54,5 @@ def test_strict_methods_accept_a_missing_namespace_but_not_a_kind_that_kube32_la
     assert len(kube32.list("configmaps", namespace="missing")) == 1
     assert kube32.list("configmaps") == []
     for write in (kube32.apply, kube32.create, partial(kube32.patch, "sa/a")):
-        with pytest.raises(ApiError, match="kube32 does not serve serviceaccounts"):
+        with pytest.raises(ApiError, match=r"kube32 before 0\.2 does not serve serviceaccounts"):
             write({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "a"}})

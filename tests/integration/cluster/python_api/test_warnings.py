@@ -65,7 +65,7 @@ def test_patch_is_warned_only_of_the_ignored_fields_that_it_sets(cluster: Kube32
     assert pop_warnings(cluster) == []
     cluster.patch("deployment/web", {"spec": {"paused": True}})
     (warning,) = pop_warnings(cluster)
-    assert warning.startswith("deployment/web: real kube32 ignores spec.paused")
+    assert warning.startswith("deployment/web: real kube32 before 0.2 ignores spec.paused")
     cluster.patch("deployment/web", {"spec": {"replicas": 2}})
     assert pop_warnings(cluster) == []
 
@@ -111,7 +111,11 @@ def test_spec_from_get_can_be_written_back_without_a_warning(cluster: Kube32, ki
 def test_only_the_field_that_differs_from_its_default_is_named(
     cluster: Kube32, kind: str, fields: dict[str, Any], path: str
 ) -> None:
-    warning = f"{kind.lower()}/web: real kube32 ignores {path}; use --profile kubernetes to simulate Kubernetes"
+    if kind in ("Deployment", "DaemonSet"):  # kube32 0.2 reads these fields.
+        problem = f"real kube32 before 0.2 ignores {path}; use --firmware 0.2 for newer boards, or"
+    else:
+        problem = f"real kube32 ignores {path};"
+    warning = f"{kind.lower()}/web: {problem} use --profile kubernetes to simulate Kubernetes"
     spec = cluster.create(objects.manifest(kind, "web", spec=SPECS[kind] | fields))["spec"]
     assert pop_warnings(cluster) == [warning]
     cluster.patch(f"{kind}/web", {"spec": spec})
@@ -132,7 +136,7 @@ def test_http_client_is_warned_of_a_default_value_in_its_manifest(cluster: Kube3
     deployment = objects.deployment_manifest("web", revisionHistoryLimit=10)
     client.AppsV1Api(api.api_client).create_namespaced_deployment("default", deployment)
     (warning,) = pop_warnings(cluster)
-    assert "real kube32 ignores spec.revisionHistoryLimit" in warning
+    assert "kube32 before 0.2 ignores spec.revisionHistoryLimit" in warning
 
 
 @pytest.mark.parametrize(

@@ -36,9 +36,9 @@ def port():
         ("top pod", METRICS, ""),
         ("top pod", f"{METRICS}?labelSelector=absent", ""),
         ("top node", "/api/v1/nodes", ""),
-        ("rollout history", "/apis/apps/v1/replicasets", "kube32 keeps no rollout history"),
+        ("rollout history", "/apis/apps/v1/replicasets", "kube32 before 0.2 keeps no rollout history"),
         ("describe", "/apis/apps/v1/replicasets", ""),
-        ("rollout status", "/apis/apps/v1/statefulsets", "kube32 has no StatefulSet controller"),
+        ("rollout status", "/apis/apps/v1/statefulsets", "kube32 before 0.2 has no StatefulSet controller"),
     ],
 )
 async def test_read_gets_a_warning_only_if_its_answer_would_be_empty(port, command, path, warning):

@@ -256,11 +256,12 @@ def test_server_warnings_that_differ_only_in_names_share_a_line(run_cli, tmp_pat
     ]
     arguments = ["preview", "--profile", "kube32", "--nodes", "2", "-f", write_export(tmp_path / "app.json", manifests)]
 
-    unserved, ignored = run_cli(*arguments).stderr.splitlines()
+    before_0_2, unserved, ignored = run_cli(*arguments).stderr.splitlines()
 
-    assert unserved.startswith(
-        "Warning: ServiceAccount/a, Role/a, ClusterRole/a, RoleBinding/a, ClusterRoleBinding/a and 3 more: "
-        "kube32 does not serve serviceaccounts, roles.rbac.authorization.k8s.io, clusterroles."
+    assert before_0_2.startswith(
+        "Warning: ServiceAccount/a, Role/a, RoleBinding/a and 3 more: "
+        "kube32 before 0.2 does not serve serviceaccounts, roles.rbac.authorization.k8s.io, rolebindings."
     )
+    assert unserved.startswith("Warning: ClusterRole/a, ClusterRoleBinding/a: kube32 does not serve clusterroles.")
     assert ignored.startswith("Warning: Pod/p: real kube32 ignores spec.schedulerName")
     assert run_cli(*arguments, "-o", "wide").stderr.count("does not serve") == 5

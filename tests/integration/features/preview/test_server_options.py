@@ -97,7 +97,7 @@ def test_strict_preview_rejects_what_kube32_does(preview_server, flags, strict):
     result = preview_server(manifests, *flags, strict=strict)
     assert result.exit_code == 1
     assert "(ConfigMap c): kube32 limits an object" in result.stderr
-    assert "(HorizontalPodAutoscaler web): kube32 does not serve" in result.stderr
+    assert "(HorizontalPodAutoscaler web): kube32 before 0.2 does not serve" in result.stderr
     assert "(Widget w): kube32 does not serve" in result.stderr
 
 

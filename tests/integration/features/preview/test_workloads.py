@@ -90,7 +90,7 @@ def test_kind_without_a_kube32_controller_fails(run):
     result = run(workload("StatefulSet"), profile="kube32")
     assert result.exit_code == 1
     assert status_of(result)["placements"] == []
-    assert "kube32 does not serve statefulsets" in result.stderr
+    assert "kube32 before 0.2 does not serve statefulsets" in result.stderr
 
 
 @pytest.mark.parametrize(

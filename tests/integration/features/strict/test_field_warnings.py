@@ -65,7 +65,11 @@ def list_warnings(response: RawResponse) -> list[str]:
     """Return the warnings of an accepted write, except those about the request or the kind as a whole."""
     assert response.status in (200, 201), response
     warnings = parse_warning_headers(response.headers.get("warning", ()))
-    return [text for text in warnings if not text.startswith(("kube32-sim stores", "kube32 does not support"))]
+    return [
+        text
+        for text in warnings
+        if not text.startswith(("kube32-sim stores", "kube32 does not support", "kube32 before 0.2 does not support"))
+    ]
 
 
 def list_named_fields(response: RawResponse) -> list[str]:
@@ -308,7 +312,8 @@ async def test_fields_with_one_remedy_share_a_warning(api):
 
 async def test_probe_without_a_handler_gets_one_warning(api):
     assert list_warnings(await api("POST", PODS, build_pod(ECHO, {"livenessProbe": {}}))) == [
-        "spec.containers[c].livenessProbe: a board runs no probes, so a started pod is Ready; remove the probe"
+        "spec.containers[c].livenessProbe: before 0.2, a board runs no probes, so a started pod is Ready; "
+        "remove the probe, or use --firmware 0.2 for newer boards"
     ]
 
 

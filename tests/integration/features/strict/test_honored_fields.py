@@ -12,7 +12,9 @@ from tests.support.objects import deployment, named_pod, node, pod, pod_template
 from tests.support.servers import CLONE
 from tests.support.wire import request_once
 
-ADVICE = "; use --profile kubernetes to simulate Kubernetes"
+NEWER = "use --firmware 0.2 for newer boards"
+KESTREL = "use --profile kestrel to apply such scheduling rules"
+KUBERNETES = "use --profile kubernetes to simulate Kubernetes"
 APPS = "/apis/apps/v1/namespaces/default"
 PODS = "/api/v1/namespaces/default/pods"
 TERM = {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"app": "a"}}}
@@ -71,12 +73,14 @@ async def test_honored_field_gets_no_warning(scheduler: str, write: str) -> None
     ],
 )
 async def test_field_that_is_not_honored_gets_a_warning_with_advice(scheduler: str, write: str, field: str) -> None:
-    assert await get_warning(write, scheduler_profile=scheduler) == f"real kube32 ignores {field}{ADVICE}"
+    warning = await get_warning(write, scheduler_profile=scheduler)
+    assert warning == f"real kube32 before 0.2 ignores {field}; {NEWER}, or {KUBERNETES}"
 
 
 @pytest.mark.parametrize(("write", "field"), [("required", "spec.affinity"), ("taint", "spec.taints")])
-async def test_strict_mode_names_an_honored_field_without_advice(write: str, field: str) -> None:
-    assert await get_warning(write, scheduler_profile="kestrel", strict=True) == f"real kube32 ignores {field}"
+async def test_strict_mode_names_an_honored_field_and_advises_no_profile(write: str, field: str) -> None:
+    warning = await get_warning(write, scheduler_profile="kestrel", strict=True)
+    assert warning == f"real kube32 before 0.2 ignores {field}; {NEWER}"
 
 
 @pytest.mark.parametrize(
@@ -84,15 +88,15 @@ async def test_strict_mode_names_an_honored_field_without_advice(write: str, fie
     [
         ("required", "spec.affinity"),
         ("taint", "spec.taints"),
-        ("priority", "spec.priorityClassName"),
         ("daemons", "spec.template.spec.affinity"),
     ],
 )
 async def test_field_that_kestrel_honors_gets_advice_for_both_profiles(write: str, field: str) -> None:
-    assert await get_warning(write) == (
-        f"real kube32 ignores {field}; use --profile kestrel to apply such scheduling rules, "
-        "or use --profile kubernetes to simulate Kubernetes"
-    )
+    assert await get_warning(write) == f"real kube32 before 0.2 ignores {field}; {NEWER}, or {KESTREL}, or {KUBERNETES}"
+
+
+async def test_field_that_every_firmware_ignores_gets_no_advice_for_another() -> None:
+    assert await get_warning("priority") == f"real kube32 ignores spec.priorityClassName; {KESTREL}, or {KUBERNETES}"
 
 
 async def test_kestrel_is_not_advised_if_it_ignores_one_of_the_fields() -> None:
@@ -123,4 +127,4 @@ def test_kestrel_preview_of_a_pod_does_not_warn_about_affinity(run_cli, tmp_path
 async def test_kind_that_no_profile_acts_on_gets_no_advice() -> None:
     warning = await get_warning("policy")
     assert "does not enforce them" in warning
-    assert ADVICE not in warning
+    assert KUBERNETES not in warning

@@ -25,8 +25,8 @@ async def test_read_of_a_job_status_succeeds_with_a_warning(api):
     response = await api("GET", f"{JOBS}/measure/status")
     assert response.status == 200
     assert response.headers["warning"] == [
-        '299 - "kube32 does not serve jobs/status, so real boards would reject this request; '
-        'read the object itself, which includes its status"'
+        '299 - "kube32 before 0.2 does not serve jobs/status, so real boards would reject this request; '
+        'read the object itself, which includes its status; use --firmware 0.2 for newer boards"'
     ]
 
 

@@ -157,7 +157,8 @@ ONLY_AVAILABLE = "decides only the Available condition, and not how pods are rep
         (
             "nodes",
             {"status": {"capacity": {"esp32.io/gpio": 20}}},
-            "the simulator counts an unquoted number, but real kube32 reads it as 0; for real boards, you must "
+            "the simulator counts an unquoted number, but real kube32 before 0.2 reads it as 0; for real boards, "
+            "you must "
             "quote esp32.io/gpio",
         ),
         ("pods", [{"op": "replace", "path": "/spec/containers/0/resources/limits/esp.io~1i2c", "value": 1}], "i2c"),

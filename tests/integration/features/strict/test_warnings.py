@@ -34,7 +34,7 @@ def module_job(name, image="wasm://inline/app", module=b"", **spec):
 
 MISTAKES = [
     (echo_workload("Deployment", "a"), "spec.replicas: kube32 sets no default, so on a real board, `kubectl describe`"),
-    (echo_workload("DaemonSet", "b"), "spec.updateStrategy.type: kube32 sets no default, so on a real board, "),
+    (echo_workload("DaemonSet", "b"), "spec.updateStrategy.type: kube32 before 0.2 sets no default, so "),
     (echo_workload("DaemonSet", "c", updateStrategy={"rollingUpdate": {"maxUnavailable": 2}}), "spec.updateStrategy"),
     (objects.manifest("Secret", "d", stringData={"key": "value"}), "stringData"),
     (objects.manifest("Service", "h", spec={"selector": {"app": "a"}, "ports": [{"port": 80}]}), "name the port"),

@@ -351,7 +351,8 @@ def test_rejected_pod_is_replaced_only_when_it_is_deleted_as_advised(
     (name,) = (item["metadata"]["name"] for item in fleet.list("pods"))
     for status in (explain(fleet, kind, "app"), explain(fleet, "Pod", name)):
         assert status["hints"][0] == (
-            f"kube32 never replaces a failed pod of an unchanged {kind}; fix the cause, and then delete the pod: "
+            f"kube32 before 0.2 never replaces a failed pod of an unchanged {kind}; "
+            "use --firmware 0.2 for newer boards, or fix the cause, and then delete the pod: "
             f"`{format_kubectl(fleet)} delete pod -n default {name}`"
         )
 
