@@ -138,7 +138,7 @@ class Guard:
 
     def _guard_uvloop(self, loop: type) -> None:
         self._guard(loop, ["getaddrinfo"], lambda _, *args, **named: self._check_lookup(*args, **named))
-        self._guard(loop, ["create_connection"], lambda *args, **named: self._check(*args[2:4], **named))
+        self._guard(loop, ["create_connection"], lambda *args, **named: self._check_uvloop(*args[2:4], **named))
 
     def _guard_proactor(self, proactor: type) -> None:
         self._guard(proactor, ["connect"], lambda _, *args: self._check_connect(*args))
@@ -280,6 +280,16 @@ class Guard:
         except IsolationError:
             connection.close()  # Callers close it only after an OSError.
             raise
+
+    def _check_uvloop(self, host: Any = None, port: Any = None, *, sock: Socket | None = None, **_: Any) -> None:
+        """Refuse a kubeconfig's HTTP proxy too, because uvloop sends its requests past `_check_send`."""
+        self._check(host, port)
+        if sock is not None and sock.family in (socket.AF_INET, socket.AF_INET6):  # aiohttp connects it beforehand.
+            with suppress(OSError):
+                host, port = sock.getpeername()[:2]
+        is_address = isinstance(host, str) and str(port).isdecimal()
+        if is_address and (proxy := self._clusters.find_proxy(host, int(port))):
+            self._refuse(f"a client on uvloop, whose requests cannot be checked, tried to use the proxy {proxy}")
 
     def _check_send(self, connection: Socket, data: Any, *_: Any, **__: Any) -> None:
         peer = None

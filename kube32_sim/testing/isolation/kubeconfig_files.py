@@ -7,7 +7,7 @@ those mocks, so it imports file functions by name, and avoids those that call ot
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from contextlib import suppress
 from functools import cache
 from io import FileIO
@@ -16,6 +16,7 @@ from os.path import join
 from stat import S_ISDIR, S_ISREG
 
 type FileVersion = tuple[int, int, int, int]  # the device, the inode, the size and the time of the last change
+type _Field = tuple[str, str]  # "server" or "proxy-url", and its URL
 
 _FOLDER_LEVELS = 2  # eksctl writes to ~/.kube/eksctl/clusters.
 _CACHES = frozenset(("cache", "http-cache"))
@@ -83,11 +84,22 @@ def identify_file(path: str) -> FileVersion | None:
 
 
 def read_urls(path: str) -> list[str]:
-    """Return the URLs that lead to a kubeconfig's clusters, or nothing if it is missing or unreadable."""
+    """Return the URLs that lead to a kubeconfig's clusters, or nothing if it is missing or unreadable.
+
+    This leaves out a plain HTTP proxy. It may serve other hosts too, and the guard can read where each request goes.
+    """
+    return [url for key, url in _read_fields(path) if key == "server" or not url.lower().startswith("http://")]
+
+
+def read_proxy_urls(path: str) -> list[str]:
+    return [url for key, url in _read_fields(path) if key == "proxy-url"]
+
+
+def _read_fields(path: str) -> list[_Field]:
     with suppress(OSError):
         # Reading a pipe could block, and would take its content from the code under test.
         if version := identify_file(path):
-            return _scan_urls(path, version)
+            return _scan_fields(path, version)
     return []
 
 
@@ -105,7 +117,7 @@ def _may_be_kubeconfig(start: bytes) -> bool:
 
 
 @cache
-def _scan_urls(path: str, version: FileVersion) -> list[str]:
+def _scan_fields(path: str, version: FileVersion) -> list[_Field]:
     """Read a kubeconfig. The cache holds the result for each `version`.
 
     Every pytest run reads the user's files, and loading a YAML parser would take longer than all else that we add to
@@ -117,11 +129,11 @@ def _scan_urls(path: str, version: FileVersion) -> list[str]:
     if len(start) < _MAX_QUICK_BYTES and start.startswith(_GENERATED_STARTS):
         fields = re.findall(_KUBECTL_URL, start)
         if len(fields) == len(re.findall(_URL_KEY, start)):
-            return _select_urls((key.decode(), url.decode()) for key, url in fields)
-    return _parse_urls(path)
+            return [(key.decode(), url.decode()) for key, url in fields]
+    return _parse_fields(path)
 
 
-def _parse_urls(path: str) -> list[str]:
+def _parse_fields(path: str) -> list[_Field]:
     from kube32_sim.apimachinery.inputs.documents import parse_documents
     from kube32_sim.apimachinery.inputs.text import decode_stream
 
@@ -131,9 +143,4 @@ def _parse_urls(path: str) -> list[str]:
         for entry in next(parse_documents(decode_stream(file))).value["clusters"]:
             with suppress(Exception):
                 fields += [(key, entry["cluster"].get(key)) for key in ("server", "proxy-url")]
-    return _select_urls((key, url) for key, url in fields if isinstance(url, str))
-
-
-def _select_urls(fields: Iterable[tuple[str, str]]) -> list[str]:
-    """Leave out a plain HTTP proxy. It may serve other hosts too, and the guard can read where each request goes."""
-    return [url for key, url in fields if key == "server" or not url.lower().startswith("http://")]
+    return [(key, url) for key, url in fields if isinstance(url, str)]

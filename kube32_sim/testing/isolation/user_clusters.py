@@ -22,7 +22,13 @@ from urllib.parse import urlsplit
 
 from kube32_sim.apimachinery.util.hosts import format_url_host, is_loopback
 from kube32_sim.testing.environment import get_variable
-from kube32_sim.testing.isolation.kubeconfig_files import FileVersion, KubeDirectory, identify_file, read_urls
+from kube32_sim.testing.isolation.kubeconfig_files import (
+    FileVersion,
+    KubeDirectory,
+    identify_file,
+    read_proxy_urls,
+    read_urls,
+)
 
 _SOURCES_VARIABLE = "KUBE32_USER_CLUSTERS"
 _DEFAULT_PORTS = {"http": 80, "socks5": 1080, "socks5h": 1080}
@@ -124,6 +130,17 @@ class UserClusters:
                 for address in list_own_listeners(pid):
                     self.note_bound_port(*address)
         return None if self.has_bound(host, port) else cluster
+
+    def find_proxy(self, host: str, port: int) -> str | None:
+        """Find a kubeconfig's proxy that has this address, even one that `find_by_address` leaves usable."""
+        if self.has_bound(host, port):
+            return None
+        for path in self._list_kubeconfigs():
+            for url in read_proxy_urls(path):
+                name, listed_port = parse_address(url) or ("", None)
+                if listed_port == port and (name == host or _resolve(name) & _resolve(host)):
+                    return _describe_server(url, path)
+        return None
 
     def find_in_files(self, paths: Iterable[str]) -> str | None:
         """Find a cluster in those of the paths that lead to a kubeconfig of the user's. Other files are not read."""

@@ -177,6 +177,27 @@ def test_http_proxy_of_a_kubeconfig_still_serves_other_hosts(guard: Guard, port:
             proxy.sendall(b"CONNECT prod.invalid:443 HTTP/1.1\r\n")
 
 
+@pytest.mark.parametrize("is_connected_first", [False, True], ids=["as by anyio", "as by aiohttp"])
+def test_uvloop_cannot_use_the_http_proxy_of_a_kubeconfig(guard: Guard, port: int, is_connected_first: bool) -> None:
+    protect(guard, f"http://localhost:{port}", "proxy-url")
+    with (
+        socket.create_connection(("127.0.0.1", port)) as proxy,
+        asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner,
+    ):
+        target = {"sock": proxy} if is_connected_first else {"host": "127.0.0.1", "port": port}
+        with pytest.raises(IsolationError, match="tried to use the proxy"):
+            runner.run(asyncio.open_connection(**target))
+
+
+def test_uvloop_can_use_another_port_of_the_proxys_host(guard: Guard, port: int) -> None:
+    protect(guard, "http://127.0.0.1:1", "proxy-url")
+    with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
+        loop = runner.get_loop()
+        transport, _ = runner.run(loop.create_connection(asyncio.Protocol, "127.0.0.1", port))
+        assert transport.get_extra_info("peername") == ("127.0.0.1", port)
+        transport.close()
+
+
 @pytest.mark.parametrize("scheme", ["https", "socks5"])
 def test_proxy_that_hides_its_requests_is_refused(guard: Guard, port: int, scheme: str) -> None:
     protect(guard, f"{scheme}://127.0.0.1:{port}", "proxy-url")
