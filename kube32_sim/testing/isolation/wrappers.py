@@ -57,7 +57,9 @@ for kube32_word do
         *,--kubeconfig=*)
             is_users "${{kube32_word#*=}}" && kube32_word=--kubeconfig={kubeconfig}
             is_ours "${{kube32_word#*=}}" && kube32_reads_ours=yes || kube32_reads_ours= ;;
-        *,-* | -n,* | --namespace,* | --context,*) ;;
+        # The other options, and the values of those that often precede the command
+        *,-* | -[nsv],* | --namespace,* | --context,* | --cluster,* | --user,* | --server,* | --v,*) ;;
+        --request-timeout,* | --cache-dir,* | --as,* | --token,*) ;;
         *) kube32_command=${{kube32_command:-$kube32_word}} ;;
     esac
     set -- "$@" "$kube32_word"

@@ -81,6 +81,7 @@ def test_run_fails_if_a_test_is_turned_away_and_skips(suite: Suite, client: str,
         "require(script())",
         "require(current_context())",
         "require(not script('--context=production config view'))",
+        "require(not script('--request-timeout 5s -v 0 config current-context'))",
     ],
 )
 def test_run_fails_if_an_import_is_turned_away_and_anything_is_skipped(
