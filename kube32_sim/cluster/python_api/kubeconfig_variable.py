@@ -23,7 +23,7 @@ _replaced: list[tuple[ModuleType, str, str]] = []  # each module, with its earli
 def add_kubeconfig(path: Path) -> None:
     _watch_variable()
     _kubeconfigs.add(path)
-    _update_libraries(os.environ.get("KUBECONFIG", ""))
+    _update_libraries(os.environ.get("KUBECONFIG") or "")  # A test may have mocked `get` to return None.
 
 
 def remove_kubeconfig(path: Path) -> None:

@@ -209,7 +209,7 @@ def no_variables():
     with mock.patch("os.environ.get", return_value=None):
         yield
 
-def test_it(kube32, no_variables):
+def test_it(no_variables, kube32):
     subprocess.run(["/bin/sh", "-c", "true"], check=True)
     urllib.request.urlopen(kube32.url + "/version").close()
 """
