@@ -5,7 +5,7 @@ kube32 ignores most propagation policies, and has no garbage collector: each con
 
 from collections.abc import Iterable, Iterator
 
-from kube32_sim.apimachinery.group_resources import REPLICA_SETS
+from kube32_sim.apimachinery.group_resources import LEASES, NODES, REPLICA_SETS
 from kube32_sim.apimachinery.output.terminal import format_names
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apiserver.registry.write import KindHook, Write
@@ -15,6 +15,11 @@ from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import StoredObject
 
 _MAX_NAMES = 3
+
+
+def _is_heartbeat(dependent: StoredObject, owner: StoredObject) -> bool:
+    """Return whether a dependent is a Node's Lease. kube32 keeps that too, but no user has created it or needs it."""
+    return dependent.group_resource == LEASES and owner.group_resource == NODES and dependent.name == owner.name
 
 
 class DependentsHook(KindHook):
@@ -70,7 +75,7 @@ class DependentsHook(KindHook):
                 doomed.add(dependent.uid)
                 if self._served.is_deleted_with_owner(dependent.group_resource, self._get_kind(owner)):
                     owners.append(dependent)
-                else:
+                elif not _is_heartbeat(dependent, owner):
                     yield dependent
 
     def _get_kind(self, stored: StoredObject) -> str:

@@ -4,7 +4,7 @@ import pytest
 
 from kube32_sim.cluster.engine import Engine
 from tests.support import objects
-from tests.support.kube32_api import wasm_pod
+from tests.support.kube32_api import WORKER, wasm_pod
 
 APPS = "/apis/apps/v1/namespaces/default"
 BATCH = "/apis/batch/v1/namespaces/default"
@@ -58,6 +58,14 @@ async def test_orphaning_names_the_pods_that_a_board_would_delete(api, cluster):
 async def test_deletion_with_the_real_outcome_gets_no_warning(api, cluster, plural, options):
     await create_web(api, cluster, plural)
     assert (await api("DELETE", f"{APPS}/{plural}/web", options)).header("Warning") == ""
+
+
+@pytest.mark.parametrize("cluster", [{}, {"firmware": "0.2"}], indirect=True, ids=str)
+async def test_deleting_a_node_gets_no_warning_about_its_lease(api, cluster):
+    await cluster.advance(15)
+    lease = await api("GET", f"/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/{WORKER}")
+    assert lease.json()["metadata"]["ownerReferences"][0]["kind"] == "Node"
+    assert (await api("DELETE", f"/api/v1/nodes/{WORKER}")).header("Warning") == ""
 
 
 async def test_deleting_a_job_names_the_config_map_that_a_board_would_keep(api):
