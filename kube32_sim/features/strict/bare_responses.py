@@ -41,6 +41,7 @@ from kube32_sim.apiserver.endpoints.request_context import RequestContext
 from kube32_sim.apiserver.registry.deletion import build_success_status
 from kube32_sim.apiserver.registry.write import KindHook, Write
 from kube32_sim.storage.interface import Store
+from kube32_sim.storage.objects import Event
 from kube32_sim.version import PROVIDER
 
 type Shape = Callable[[JsonObject], JsonObject]
@@ -69,14 +70,27 @@ def _shape_pod_set(workload: JsonObject) -> JsonObject:
     return _omit_blank_status(_omit_extra_zeros(workload))
 
 
-def _shape_node(node: JsonObject) -> JsonObject:
-    spec = dict(node.get("spec") or {})
-    if spec.get("providerID", "").startswith(PROVIDER):
-        del spec["providerID"]
-    shaped = node | {"spec": spec}
-    if not spec:
-        del shaped["spec"]
-    return shaped
+class _NodeShape:
+    """Leaves out a Node's `spec` until that has had content. After an uncordon, kube32 sends an empty one."""
+
+    def __init__(self, store: Store) -> None:
+        self._uids_with_spec: set[str] = set()
+        store.subscribe(self._note_change, [NODES])
+
+    def __call__(self, node: JsonObject) -> JsonObject:
+        spec = dict(node.get("spec") or {})
+        if spec.get("providerID", "").startswith(PROVIDER):
+            del spec["providerID"]
+        shaped = node | {"spec": spec}
+        if not spec and node["metadata"].get("uid") not in self._uids_with_spec:
+            del shaped["spec"]
+        return shaped
+
+    def _note_change(self, event: Event) -> None:
+        if event.type == "DELETED":
+            self._uids_with_spec.discard(event.stored.uid)
+        elif event.previous is not None and "spec" in self(event.previous.get_object()):
+            self._uids_with_spec.add(event.stored.uid)
 
 
 def _derive_event_time(event: JsonObject) -> str:
@@ -94,7 +108,6 @@ _SHAPES: Mapping[GroupResource, Shape] = {
     DEPLOYMENTS: _omit_extra_zeros,  # Only this kind is created with zeros.
     REPLICA_SETS: _shape_pod_set,
     STATEFUL_SETS: _shape_pod_set,
-    NODES: _shape_node,
     _NEW_EVENTS: _add_event_time,
 }
 # The status of an idle CronJob is as blank as that of a new one, but kube32 writes it.
@@ -117,6 +130,7 @@ class BareResponses:
     def __init__(self, table: ResourceTable, store: Store) -> None:
         self._table = table
         self._store = store
+        self._node_shape = _NodeShape(store)
 
     def select_codec(self, context: RequestContext) -> VersioningCodec | None:
         """Return the codec for a request's objects, or None if the usual one will do.
@@ -125,7 +139,8 @@ class BareResponses:
         """
         info = context.info
         shapes = _SHAPES_OF_NEW_OBJECTS if info.verb == "create" else _SHAPES
-        shape = shapes.get((info.group, info.plural))
+        resource = info.group, info.plural
+        shape = self._node_shape if resource == NODES else shapes.get(resource)
         return _ShapingCodec(self._table, shape) if shape and info.subresource in ("", "status") else None
 
     def report_deletion(self, context: RequestContext, response: web.StreamResponse) -> None:

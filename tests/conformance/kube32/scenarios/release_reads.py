@@ -135,6 +135,9 @@ def node_without_spec(server: Server) -> None:
     cordon = [{"op": "add", "path": "/spec/unschedulable", "value": True}]
     server.note("a JSON Patch below the spec", server.patch(f"{NODES}/a", cordon, JSON_PATCH).code)
     server.note("spec after a cordon", server.patch(f"{NODES}/a", {"spec": {"unschedulable": True}})["spec"])
+    server.note("spec after an uncordon", server.patch(f"{NODES}/a", {"spec": {"unschedulable": None}})["spec"])
+    server.patch(f"{NODES}/a", {"metadata": {"labels": {"room": "cellar"}}})
+    server.note("spec after a later change", server.list_items(NODES)[0].get("spec"))
 
 
 @scenario(firmwares=SINCE_0_2)
