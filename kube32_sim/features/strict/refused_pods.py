@@ -12,6 +12,7 @@ from kube32_sim.apimachinery.quantity import NANO, is_quantity, parse_amount, pa
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.kube32.local_claims import VOLUME_ACCESS, VOLUME_CAPACITY, VOLUME_MEDIUM, VOLUME_UID
 from kube32_sim.apis.kube32.peripherals import DEVICE_DOMAIN, PERIPHERALS, PSRAM, find_counted_resource, list_spellings
+from kube32_sim.apis.kube32.pin_annotations import parse_number
 from kube32_sim.features.strict.field_rules import (
     Predicate,
     Refusal,
@@ -44,6 +45,7 @@ BAD_CLAIM_NAME = (
     f"kube32 limits a claim's name to {MAX_CLAIM_NAME_LENGTH} characters, and allows no dot in it; choose another one"
 )
 
+_WHOLE_CLAIM = "kube32 mounts only a whole claim, without options other than readOnly; remove the field"
 _PROBE_PATH = re.compile(r"/[^\x00-\x20\x7f]{0,1023}")
 _CLAIM_NAME = re.compile(rf"[a-z0-9][a-z0-9-]{{0,{MAX_CLAIM_NAME_LENGTH - 1}}}")
 _EMBEDDED_PREFIXES = ("embedded/", "wasm://embedded/")
@@ -166,7 +168,7 @@ def _is_missing_unit(name: str) -> bool:
     resource = resolve_alias(name)
     for prefix, numbers in _UNIT_NUMBERS.items():
         if resource.startswith(prefix):
-            return resource.removeprefix(prefix) not in map(str, numbers)
+            return parse_number(resource.removeprefix(prefix)) not in numbers
     return False
 
 
@@ -273,11 +275,8 @@ _CONTAINER = (
     Refusal(
         "", _find_undeclared_probe_ports, "kube32 probes only a TCP port that the container declares; add it to ports"
     ),
-    allow_only(
-        "volumeMounts[].subPath|subPathExpr|recursiveReadOnly|mountPropagation",
-        "None",
-        reason="kube32 mounts only a whole claim, without options other than readOnly; remove the field",
-    ),
+    allow_only("volumeMounts[].subPath|subPathExpr|recursiveReadOnly", reason=_WHOLE_CLAIM),
+    allow_only("volumeMounts[].mountPropagation", "None", reason=_WHOLE_CLAIM),
     refuse_if(
         "volumeMounts[].mountPath",
         lambda path: path and not path.startswith("/"),

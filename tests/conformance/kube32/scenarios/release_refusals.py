@@ -72,6 +72,7 @@ def volumes(server: Server) -> None:
         "a read-only mount": mounting(CLAIM, MOUNT | {"readOnly": True}),
         "a mounted card": mounting(CARD),
         "subPath": mounting(CLAIM, MOUNT | {"subPath": "part"}),
+        "a subPath named None": mounting(CLAIM, MOUNT | {"subPath": "None"}),
         "two mounts": pod(containers=[two_mounts], volumes=[{"name": "data", **CLAIM}]),
         "two claims": pod(volumes=[{"name": "data", **CLAIM}, {"name": "card", **CARD}]),
         "a long claim name": mounting({"persistentVolumeClaim": {"claimName": "n" * 33}}),
@@ -120,7 +121,7 @@ def resources(server: Server) -> None:
         "memory with an unknown suffix": pod("p", {"memory": "64KB"}),
     }
     units = ("gpio-63", "gpio-64", "gpio-input-63", "gpio-x", "adc1-channel-15", "adc1-channel-16", "i2c-bus-2")
-    for unit in (*units, "uart-0", "uart-2"):
+    for unit in (*units, "uart-0", "uart-2", "gpio-04"):
         cases[unit] = pod("p", {f"esp32.io/{unit}": "1"})
     note_verdicts(server, PODS, cases)
 
