@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, format_rfc3339_micro, parse_time
 from kube32_sim.apimachinery.errors import ApiError, already_exists
-from kube32_sim.apimachinery.meta import get_labels, strip_managed_fields
+from kube32_sim.apimachinery.meta import get_annotations, get_labels, strip_managed_fields
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, has_simulated_kubelet, is_node_ready
 from kube32_sim.apis.sim.annotations import NO_FAULT, NodeFault, get_node_fault, validate_sim_annotations
@@ -151,7 +151,16 @@ class NodeStatusManager:
         patch = {"status": status}
         if annotations := self._builder.build_usage_annotations(free):
             patch["metadata"] = {"annotations": annotations}
-        return await self._client.patch(NODES, "", self.name, patch, subresource="status", kind="strategic")
+        return await self._send_patch(patch)
+
+    async def _send_patch(self, patch: JsonObject) -> JsonObject:
+        """Send a strategic merge patch of the Node's status and annotations, and return the Node."""
+        node = await self._client.patch(NODES, "", self.name, patch, subresource="status", kind="strategic")
+        stored = get_annotations(node)
+        sent = get_annotations(patch) if "metadata" in patch else {}
+        if any(stored.get(key) != value for key, value in sent.items()):  # kube32 0.2 ignores them in such a patch.
+            node = await self._client.patch(NODES, "", self.name, {"metadata": {"annotations": sent}})
+        return node
 
     async def _write_identity(self, node: JsonObject) -> JsonObject:
         """Give a Node the labels and annotations of this kubelet's type, and return it."""
@@ -302,7 +311,7 @@ class NodeStatusManager:
 
     async def patch(self, patch: JsonObject) -> None:
         """Send a strategic merge patch of the Node's status and metadata to the API server, and cache the result."""
-        self._observe(await self._client.patch(NODES, "", self.name, patch, subresource="status", kind="strategic"))
+        self._observe(await self._send_patch(patch))
 
     def _record_reboot(self) -> None:
         """Emit the events for a reboot, if a new boot ID was just reported."""
