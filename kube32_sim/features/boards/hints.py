@@ -14,7 +14,7 @@ from kube32_sim.kubelet.node.objects import format_amount
 from kube32_sim.kubelet.node_types import detect_node_type
 from kube32_sim.kubelet.state.rejection import INSUFFICIENT_MEMORY
 from kube32_sim.options import BASELINE, Firmware, Traits
-from kube32_sim.scheduler.cache import ResourceModel, get_scheduled_condition
+from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ResourceModel, get_scheduled_condition
 from kube32_sim.scheduler.kube32.model import compute_pod_request, index_amounts_by_name, read_node
 from kube32_sim.storage.interface import Store
 
@@ -62,7 +62,9 @@ def explain_oversized_pod(
         size = f"{format_amount(name, amount - overhead)} plus {format_amount(name, overhead)} of overhead"
     remedy = f"for Linux nodes, start the simulator with {get_linux_option(scheduler)}"
     if not traits.has_firmware or overhead or uses_hardware(spec):
-        remedy = "ask for less, or add a larger board with --nodes or --board-file"
+        pinned = (spec.get("nodeSelector") or {}).get(HOSTNAME_LABEL)
+        purchase = f"make its node {pinned} a larger board" if pinned else "add a larger board"
+        remedy = f"ask for less, or {purchase} with --nodes or --board-file"
     return (
         f"the nodes are ESP32 microcontrollers, and the {name} {field} of {size} "
         f"is more than any board has (largest: {format_amount(name, most)}); {remedy}"

@@ -25,7 +25,7 @@ from kube32_sim.apis.kube32.strategy import is_rollout_active
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.features.boards.hardware_reports import describe_hardware_mistakes
 from kube32_sim.features.boards.hints import describe_memory_needs
-from kube32_sim.features.why import claims, firmware, objects, services, workloads
+from kube32_sim.features.why import claims, cron_runs, firmware, objects, services, workloads
 from kube32_sim.features.why.causal_chain import CausalLink, build_causal_chain, collapse_history
 from kube32_sim.features.why.diagnosis import (
     PodDiagnoser,
@@ -40,6 +40,7 @@ from kube32_sim.features.why.hints import PodAdvisor
 from kube32_sim.features.why.inferred_links import derive_links_from_events, derive_links_from_pod, merge_chains
 from kube32_sim.features.why.journal import CREATED, Journal
 from kube32_sim.features.why.journal_index import RESOURCE_BY_KIND, JournalIndex
+from kube32_sim.features.why.missing_modules import describe_missing_modules
 from kube32_sim.features.why.priority import describe_priority
 from kube32_sim.features.why.reported_status import describe_node_mistakes
 from kube32_sim.features.why.serialization import serialize_link, serialize_pod, serialize_ref, summarize_pod
@@ -147,8 +148,15 @@ class Explainer:
         )
         if holder := describe_finalizer_wait(stored.get_object()):
             status["problems"].insert(0, f"being deleted: {holder}")
+        owners = [stored]
+        dependents = objects.list_dependents(store, stored)
+        if target.kind == "CronJob":
+            owners, older = cron_runs.split_runs(store, stored)
+            dependents = owners
+            if self._may_list(user, "jobs", target.namespace, "batch"):
+                status["notes"] += cron_runs.describe_earlier_failures(older)
         if self._may_list(user, "pods", target.namespace):
-            pods = objects.list_pods(store, target.kind, stored)
+            pods = [pod for owner in owners for pod in objects.list_pods(store, target.kind, owner)]
             if target.kind == "Service":
                 status["problems"] += self._describe_service(user, stored.get_object(), pods)
             elif target.kind == "Device" and not any(map(is_ready, pods)):
@@ -169,6 +177,7 @@ class Explainer:
                 status["notes"].append("the state of the rollout requires permission to list nodes")
             self._add_diagnosis(status, user, [pod for pod in pods if _may_have_problem_for(target.kind, pod)])
             status["problems"] += self._describe_claims(user, target.namespace, pods)
+            status["problems"] += describe_missing_modules(pods, self._firmware)
             if self._may_list(user, "nodes"):
                 status["problems"] += self._describe_priorities(user, pods)
                 if pod := next(filter(self._is_pending, pods), None):  # The other replicas lack the same.
@@ -184,7 +193,7 @@ class Explainer:
         namespace = target.namespace or "default"
         if self._may_list(user, "events", namespace):
             # A ReplicaSet records why it cannot create a Deployment's pods. Node Events may lack the node's UID.
-            uids = {item.uid for item in objects.list_dependents(store, stored) if item.group_resource != PODS}
+            uids = {item.uid for item in dependents if item.group_resource != PODS}
             events = [
                 event.get_object()
                 for event in store.list(EVENTS, namespace)
@@ -309,8 +318,6 @@ class Explainer:
         pod_ref, stored = self._find_pod(user, target, index)
         pod = stored.get_object() if stored is not None else None
         links, notices = self._build_links(pod_ref, pod, index)
-        if pod is not None:
-            notices += self._describe_claims(user, target.namespace, [pod])
         may_list = self._may_list(user, "nodes")
         nodes, omitted = self._evaluate_nodes(pod) if pod is not None and may_list else ([], 0)
         status: JsonObject = {
@@ -339,6 +346,9 @@ class Explainer:
         elif pod is not None and may_list:
             mismatch = describe_unmatched_selector(pod["spec"], self._registry.store.list(NODES))
             status["problems"] = [mismatch] if mismatch else []
+        if pod is not None:
+            status["problems"] += self._describe_claims(user, target.namespace, [pod])
+            status["problems"] += describe_missing_modules([pod], self._firmware)
         if pod is not None and may_list:
             if self._scheduler is not None:
                 status["problems"] += self._describe_hardware(user, pod)

@@ -24,6 +24,7 @@ from kube32_sim.scheduler.kubernetes.requests import MAX_AMOUNT
 from kube32_sim.scheduler.kubernetes.snapshot import MAX_SCORE, Mask, Numbers, Rejection, SchedulingCycle, Snapshot
 
 REASON_EXISTING_ANTI_AFFINITY = "node(s) didn't satisfy existing pods' anti-affinity rules"
+REASON_MODULE = "node(s) lack embedded image"
 MAX_RANKS = 64  # The later entries of `kube32.io/prefer-nodes` share the last rank.
 MODULE_WEIGHT = 100_000
 """kube32 compares nodes by rank, then by module, and then by score. So this is far more than the other scores' sum."""
@@ -60,7 +61,7 @@ def _group_nodes_by_taint(snapshot: Snapshot, tolerations: tuple[Toleration, ...
 
 def filter_module(cycle: SchedulingCycle) -> Iterator[Rejection]:
     if module := _get_pod(cycle).module:
-        reason = f"node(s) lack embedded image {module.name}{' at requested digest' if module.digest else ''}"
+        reason = f"{REASON_MODULE} {module.name}{' at requested digest' if module.digest else ''}"
         yield Rejection(cycle.snapshot.select_nodes(_lacks_module, module), reason)
 
 

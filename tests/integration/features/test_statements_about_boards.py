@@ -80,7 +80,7 @@ TRUE_OF_EVERY_FIRMWARE = (
     "boards store no blobs",
     "does not taint a node under pressure",
     "is more than any board has",
-    "add a larger board",
+    "a larger board",
     "a board fails this pod with {}",
     "boards ignore the unknown resource",
     "the module has no entry point",

@@ -132,7 +132,35 @@ def test_pending_pod_names_only_its_own_unbound_claim(cluster: Kube32) -> None:
     for name in ("data", "other"):
         cluster.create(claim_manifest(name, storageClassName="fast"))
     status = run_pod(cluster, {"volumes": [{"name": "v", "persistentVolumeClaim": {"claimName": "data"}}]})
-    assert status["notes"] == ['PersistentVolumeClaim data is not bound: storageclass.storage.k8s.io "fast" not found']
+    assert status["problems"] == [
+        'PersistentVolumeClaim data is not bound: storageclass.storage.k8s.io "fast" not found'
+    ]
+
+
+def test_cron_job_has_only_the_problems_of_its_latest_run(cluster: Kube32) -> None:
+    def run(script: str, seconds: int) -> JsonObject:
+        template = {"spec": with_container(command=["sh", "-c", script]) | {"restartPolicy": "Never"}}
+        spec = {"schedule": "* * * * *", "jobTemplate": {"spec": {"backoffLimit": 0, "template": template}}}
+        cluster.apply({"apiVersion": "batch/v1", "kind": "CronJob", "metadata": {"name": "report"}, "spec": spec})
+        cluster.advance(seconds)
+        return explain(cluster, "CronJob", "report")
+
+    assert [log["lines"] for log in run("echo first; exit 1", 70)["logs"]] == [["first"]]
+    assert [log["lines"] for log in run("echo second; exit 1", 60)["logs"]] == [["second"]]
+    recovered = run("true", 600)
+    assert not {"problems", "logs"} & recovered.keys()
+    assert recovered["notes"][0].startswith("an earlier run has failed: Job report-")
+
+
+@pytest.mark.parametrize("kind", ["Pod", "Deployment"])
+def test_module_that_no_board_has_is_a_problem_with_a_remedy(kind: str) -> None:
+    workload = deployment("web")
+    workload["spec"]["template"]["spec"] = with_container(image="wasm://embedded/ecko")
+    with Cluster(firmware="0.2", clock="virtual") as cluster:
+        cluster.create(with_kind("Deployment", workload))
+        cluster.advance(5)
+        name = cluster.list(kind.lower())[0]["metadata"]["name"]
+        assert any("did you mean wasm://embedded/echo?" in line for line in explain(cluster, kind, name)["problems"])
 
 
 def test_termination_message_that_repeats_the_log_is_shown_once(cluster: Kube32) -> None:
