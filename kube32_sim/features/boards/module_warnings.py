@@ -67,7 +67,7 @@ class ModuleCheck:
         if self._firmware.board.runs_probes and not self._rules.loads_modules:
             write.warnings += self._check_probes(pod, source, write)
         # Most users of the baseline have no boards, and their images are placeholders. Who selects a release has some.
-        if self._firmware.release is not None and modules.get_image(pod) not in self._reported_images:
+        if self._firmware.release is not None and _identify_image(pod, source) not in self._reported_images:
             self._check_placeholder(pod, source, write)
 
     def _check_placeholder(self, pod: JsonObject, source: modules.ModuleSource, write: Write) -> None:
@@ -87,7 +87,7 @@ class ModuleCheck:
         if len(self._reported_images) >= MAX_REPORTED_IMAGES:
             self._reported_images.clear()
         if not write.request.dry_run:
-            self._reported_images.add(image)
+            self._reported_images.add(_identify_image(pod, source))
         write.request.warn([text])  # A write that is repeated after a conflict would lose it from `write.warnings`.
 
     def _check_probes(self, pod: JsonObject, source: modules.ModuleSource, write: Write) -> Iterator[str]:
@@ -240,6 +240,11 @@ class ModuleCheck:
         selector = (spec.get("nodeSelector") or {}).items()
         selected = (stored.get_object() for stored in self._store.list(NODES) if selector <= stored.labels.items())
         return list(islice(filter(reports_free_resources, selected), MAX_CHECKED_BOARDS))
+
+
+def _identify_image(pod: JsonObject, source: modules.ModuleSource) -> str:
+    """Return a pod's image, or the digest of its inline module, because many of those are named `wasm://inline`."""
+    return source.name if source.kind == "inline" else modules.get_image(pod)
 
 
 def _names_module(pod: JsonObject) -> bool:

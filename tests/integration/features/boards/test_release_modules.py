@@ -78,6 +78,12 @@ async def test_job_whose_module_never_ends_gets_one_warning(api):
     assert await get_warning(api, f"{BATCH}/jobs", image_job("d", "wasm://embedded/i2cscan")) == ""
 
 
+async def test_each_inline_module_of_one_name_gets_its_own_warning(api):
+    assert "never completes" in await get_warning(api, f"{BATCH}/jobs", image_job("a", "wasm://inline", TICKER))
+    assert "never completes" in await get_warning(api, f"{BATCH}/jobs", image_job("b", "wasm://inline", SERVER))
+    assert await get_warning(api, f"{BATCH}/jobs", image_job("c", "wasm://inline", SERVER)) == ""
+
+
 async def test_cron_job_whose_module_never_ends_gets_the_warning(api):
     spec = {"schedule": "@daily", "jobTemplate": {"spec": image_job("a", "wasm://embedded/echo")["spec"]}}
     assert "never completes" in await get_warning(api, f"{BATCH}/cronjobs", {"metadata": {"name": "a"}, "spec": spec})
