@@ -68,6 +68,9 @@ class Kube32Handler:
             async with self._firmware_lock:
                 await (self._upload_firmware(query, data) if verb == "update" else self._discard_firmware())
         status = self._get_firmware_status() | {"slot": self._find_passive_slot(), "slotSize": SLOT_BYTES}
+        if self._registry.admission_config.firmware.api.has_canaries:
+            # kube32's CLI starts no canary without these, because an older server would update every node.
+            status["rolloutFeatures"] = ["nodeSelector", "paused", "podDisruptionBudget"]
         image = {"kind": "FirmwareImage", "apiVersion": API_VERSION, "metadata": {"name": "staged"}, "status": status}
         return build_response(orjson.dumps(image))
 

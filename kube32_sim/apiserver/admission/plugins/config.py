@@ -22,7 +22,7 @@ class AdmissionConfig:
             PSRAM from its request or its limit, and otherwise as 0.
         prefers_nodes: The scheduler honors `kube32.io/prefer-nodes`, so that annotation needs no warning.
         binds_local_claims: The scheduler binds claims, so they get the default class of kube32, and no warning.
-        firmware: The server knows the overhead of its modules.
+        firmware: The version of kube32 that the server imitates. It knows the overhead of its modules.
         require_namespace: Reject new objects whose namespace does not exist.
         resolve_classes: Apply a pod's PriorityClass and RuntimeClass, and require them to exist.
         require_default_account: ServiceAccount admission also rejects a pod if the `default` account is missing.

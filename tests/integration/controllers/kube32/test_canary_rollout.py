@@ -99,3 +99,13 @@ def test_older_firmware_warns_and_updates_every_board(caplog):
         assert "spec.nodeSelector: boards with this firmware ignore it" in caplog.text
         cluster.advance("10m")
         assert list_updated(cluster) == ["generic-0", "generic-1"]
+
+
+@pytest.mark.parametrize(
+    ("firmware", "features"), [("0.1", None), ("0.2", ["nodeSelector", "paused", "podDisruptionBudget"])]
+)
+def test_staged_firmware_tells_the_cli_whether_the_server_has_canaries(firmware, features):
+    with Cluster(clock="virtual", firmware=firmware, nodes=0) as cluster:
+        client = Client()
+        client.port = cluster.port
+        assert client.get("/apis/kube32.io/v1/firmware")["status.rolloutFeatures"] == features
