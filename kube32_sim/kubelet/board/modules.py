@@ -78,6 +78,16 @@ def judge_real_module(pod: JsonObject, node: JsonObject, chip: Chip, rules: Kube
     return None if names_embedded_module else _fail_pull(modules.explain_missing_module(image, source, digests))
 
 
+def lists_own_module(pod: JsonObject, node: JsonObject, firmware: Firmware) -> bool:
+    """Return whether a Node lists a pod's module, and that is not the release's. An imported Node can."""
+    listed = modules.list_node_modules(node) or {}
+    source = modules.find_module_source(pod, listed, prefers_inline=firmware.board.prefers_inline)
+    if source.kind != "embedded":
+        return False
+    released = firmware.modules.get(source.name)
+    return released is None or listed[source.name] not in (None, released.digest)
+
+
 def _check_digest(image: str, digest: str | None) -> StartProblems | None:
     if digest is None or modules.find_pinned_digest(image) in (None, digest):
         return None

@@ -10,7 +10,7 @@ from kube32_sim.apis.sim.annotations import NodeFault
 from kube32_sim.kubelet.board import admission, lifecycle, sparse_status
 from kube32_sim.kubelet.board.firmware import FirmwareUpdater
 from kube32_sim.kubelet.board.ledger import BoardLedger
-from kube32_sim.kubelet.board.modules import judge_real_module, load_module
+from kube32_sim.kubelet.board.modules import judge_real_module, lists_own_module, load_module
 from kube32_sim.kubelet.board.node import BoardNodeBuilder
 from kube32_sim.kubelet.board.restore import restore_board_state
 from kube32_sim.kubelet.board.status import generate_board_status, has_transitioned
@@ -117,6 +117,9 @@ class BoardPlatform(Platform):
             problems = judge_real_module(worker.pod, node, chip, self._rules)
         if problems is None and self._rules.loads_modules:
             problems = await load_module(context.client, worker.pod, context.name, chip, self._rules.firmware)
+            has_failed = problems.pod_error or problems.start_error
+            if has_failed and node is not None and lists_own_module(worker.pod, node, self._rules.firmware):
+                problems = judge_real_module(worker.pod, node, chip, self._rules)
         if problems is None:
             return StartProblems()
         worker.runtime.record.lacks_handler = problems.lacks_handler

@@ -13,6 +13,9 @@ from tests.support.etcd import Etcd, fresh_prefix
 from tests.support.objects import config_map_manifest, deployment_manifest, manifest
 from tests.support.real_kube32 import build_released_cluster
 from tests.support.snapshots import KIND
+from tests.support.wired_pods import build_pin_pod, place
+
+OWN_DIGEST = "sha256:" + "1" * 64
 
 
 def write(path: Path, objects: list[object]) -> Path:
@@ -44,6 +47,28 @@ def test_cluster_has_the_firmware_the_nodes_and_the_pods_of_a_real_one(fleet: Pa
         assert list_names(cluster, "pods") == ["web-pod"]
         cluster.assert_object("deployment/web", {"status": {"readyReplicas": 1}})
     assert "using --firmware 0.2 because node n runs kube32 0.2.0" in caplog.text
+
+
+@pytest.mark.parametrize(
+    ("image", "expected"),
+    [
+        ("wasm://embedded/mine", "Running"),
+        (f"wasm://embedded/echo@{OWN_DIGEST}", "Running"),
+        (f"wasm://embedded/mine@sha256:{'2' * 64}", "Failed"),
+        ("wasm://embedded/unlisted", "Failed"),
+    ],
+    ids=["own module", "own build of a module", "another digest", "unlisted module"],
+)
+def test_strict_copy_loads_the_modules_that_its_nodes_list(tmp_path: Path, image: str, expected: str) -> None:
+    exported = build_released_cluster("0.2.0")
+    [node] = (obj for obj in exported if obj["kind"] == "Node")
+    node["status"]["images"] = [{"names": [f"embedded/{name}@{OWN_DIGEST}"]} for name in ("mine", "echo")]
+    pod = build_pin_pod("new", nodeName="n")
+    pod["spec"]["containers"][0]["image"] = image
+    with Cluster(snapshot=write(tmp_path / "fleet.jsonl", exported), clock="virtual", strict=True) as cluster:
+        cluster.fault("n", "stopped:5s")
+        cluster.advance("1m")
+        assert place(cluster, pod) == f"{expected} on n"
 
 
 def test_export_of_linux_nodes_selects_the_kubernetes_profile() -> None:
