@@ -197,3 +197,10 @@ def get_event_time(event: JsonObject) -> str:
     """Return when a core/v1 Event last occurred, in whole seconds so that the times of both Event APIs sort alike."""
     paths = ("series.lastObservedTime", "lastTimestamp", "eventTime", "metadata.creationTimestamp")
     return next((f"{time[:19]}Z" for path in paths if (time := get_nested(event, path))), "")
+
+
+def drop_null_fields(value: Any) -> Any:
+    """Return a copy of a JSON value in which no object has a null field."""
+    if isinstance(value, dict):
+        return {name: drop_null_fields(item) for name, item in value.items() if item is not None}
+    return list(map(drop_null_fields, value)) if isinstance(value, list) else value

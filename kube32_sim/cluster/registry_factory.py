@@ -9,7 +9,7 @@ from kube32_controllers.kube32.endpoints import ComputedEndpoints
 
 from kube32_sim.apimachinery.authorization import Authorizer
 from kube32_sim.apimachinery.clock.base import Clock
-from kube32_sim.apimachinery.group_resources import REPLICA_SETS, VALIDATING_POLICIES
+from kube32_sim.apimachinery.group_resources import FIRMWARE_ROLLOUTS, REPLICA_SETS, VALIDATING_POLICIES
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.metrics import NODE_METRICS, POD_METRICS
@@ -156,10 +156,13 @@ def _select_write_rules(profile: Profile, *, has_scheduler: bool, binds_on_creat
         replaces_node_leases=not profile.firmware.api.checks_versions,
         requeues_victims=profile.scheduler == "kestrel",
     )
-    if not profile.api.strict:
-        return rules
     board_api = profile.firmware.api
     served = get_served_api(profile.firmware).resources.keys()
+    if profile.traits.has_firmware and board_api.has_server_side_apply:
+        # A rollout that lost its null selector would update every board, so that is refused instead.
+        rules = rules._replace(without_applied_nulls=served - {FIRMWARE_ROLLOUTS})
+    if not profile.api.strict:
+        return rules
     return rules._replace(
         ignores_stale_versions=not board_api.checks_versions,
         without_finalizers=() if board_api.honors_finalizers else served,

@@ -7,7 +7,13 @@ import orjson
 from kube32_sim.apimachinery import errors, groupkinds
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.managedfields.gotext import format_value
-from kube32_sim.apimachinery.meta import get_managed_fields, get_name, get_nested, strip_managed_fields
+from kube32_sim.apimachinery.meta import (
+    drop_null_fields,
+    get_managed_fields,
+    get_name,
+    get_nested,
+    strip_managed_fields,
+)
 from kube32_sim.apimachinery.patch import apply_json_patch, apply_merge_patch, apply_strategic_merge_patch
 from kube32_sim.apimachinery.patch.json import find_unknown_members, has_copy_or_move
 from kube32_sim.apimachinery.redaction import REDACTED, is_sensitive, redact_message, redact_patch_error
@@ -35,19 +41,15 @@ def select_patch_type(content_type: str, resource_type: ResourceType) -> str:
     return kind
 
 
-def _drop_nulls_in_lists(value: Any, *, in_list: bool = False) -> Any:
+def _drop_nulls_in_lists(value: Any) -> Any:
     """Return a copy of a merge patch in which objects inside lists have no null fields.
 
     Upstream drops these fields, although RFC 7396 would preserve them.
     """
     if isinstance(value, list):
-        return [_drop_nulls_in_lists(item, in_list=True) for item in value]
+        return drop_null_fields(value)
     if isinstance(value, dict):
-        return {
-            name: _drop_nulls_in_lists(item, in_list=in_list) if item.__class__ in (dict, list) else item
-            for name, item in value.items()
-            if item is not None or not in_list
-        }
+        return {name: _drop_nulls_in_lists(item) for name, item in value.items()}
     return value
 
 

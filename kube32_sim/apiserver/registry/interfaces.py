@@ -40,6 +40,7 @@ class WriteRules(NamedTuple):
         ignores_repeated_deletions: A second graceful deletion of a pod has no effect, although pods are lenient.
         replaces_node_leases: A create of a node's Lease that exists replaces it, instead of causing a conflict.
         ignores_stale_versions: For a strict request, the last write wins.
+        without_applied_nulls: The resources for which a null in a server-side apply means that the field is left out.
         without_finalizers: The resources whose deletion ignores finalizers.
         without_propagation: The resources that are deleted in the background, whatever policy the request has.
         manages_from_first_apply: For a strict request, no field of an object has a manager until it is first applied.
@@ -56,6 +57,7 @@ class WriteRules(NamedTuple):
     ignores_repeated_deletions: bool = False
     replaces_node_leases: bool = True
     ignores_stale_versions: bool = False
+    without_applied_nulls: Container[GroupResource] = ()
     without_finalizers: Container[GroupResource] = ()
     without_propagation: Container[GroupResource] = ()
     manages_from_first_apply: bool = False

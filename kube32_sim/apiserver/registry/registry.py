@@ -14,6 +14,7 @@ from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.authorization import ALWAYS_ALLOW, Authorizer
 from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.group_resources import BLOBS, EVENTS, NAMESPACES
+from kube32_sim.apimachinery.meta import drop_null_fields
 from kube32_sim.apimachinery.options import DeleteOptions
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.strategy import WriteContext
@@ -237,11 +238,13 @@ class Registry:
         writer = self.build_manager_info(request)
         modules: dict[str, bytes] = {}
         self._images.extract(request, configuration.value, modules)  # The manager must own the digest, not the payload.
+        drops_nulls = request.resource_type.group_resource in self.rules.without_applied_nulls
+        applied = drop_null_fields(configuration.value) if drops_nulls else configuration.value
 
         def merge(current: JsonObject | None) -> JsonObject:
             is_unmanaged = request.strict and self.rules.manages_from_first_apply and not was_applied(current)
             merged = configuration.decode(
-                self.fields.apply(writer, configuration.value, current, force=force, is_unmanaged=is_unmanaged)
+                self.fields.apply(writer, applied, current, force=force, is_unmanaged=is_unmanaged)
             )
             request.warn(configuration.warnings)
             return conversion.to_storage_version(request.resource_type, merged)

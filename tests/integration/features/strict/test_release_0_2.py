@@ -163,6 +163,15 @@ async def test_refused_null_gets_a_warning(api):
     assert "no null in spec.storageClassName" in response.header("Warning")
 
 
+@pytest.mark.parametrize("strict", [False, True])
+def test_null_in_an_apply_removes_a_probe(strict):
+    with Cluster(clock="virtual", firmware="0.2", strict=strict) as cluster:
+        for probe in ({"httpGet": {"port": 80}}, None):
+            template = wasm_pod(labels={"app": "web"}, container={"livenessProbe": probe})
+            [applied] = cluster.apply(objects.with_kind("Deployment", objects.workload("web", template=template)))
+    assert "livenessProbe" not in applied["spec"]["template"]["spec"]["containers"][0]
+
+
 def test_handle_refuses_a_null_in_a_creation_but_not_in_an_apply():
     with Cluster(clock="virtual", firmware="0.2", strict=True) as cluster:
         with pytest.raises(ApiError, match=r"no null in spec\.storageClassName"):
