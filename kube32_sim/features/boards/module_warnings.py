@@ -14,7 +14,7 @@ from kube32_sim.apis.kube32.wasm import ModuleInterface, WasmError, read_interfa
 from kube32_sim.apiserver.registry.kinds.inline_images import BlobStore
 from kube32_sim.apiserver.registry.write import Write
 from kube32_sim.features.boards.hints import uses_hardware
-from kube32_sim.features.boards.pod_targets import is_meant_for_board, list_linux_selectors
+from kube32_sim.features.boards.pod_targets import is_meant_for_board, requires_linux
 from kube32_sim.kubelet.runtime.behaviors import BehaviorSet
 from kube32_sim.kubelet.state.pod import PROBE_FIELDS
 from kube32_sim.options import Firmware, KubeletRules
@@ -106,7 +106,7 @@ class ModuleCheck:
     def _is_run_elsewhere(self, pod: JsonObject, *, needs_board: bool) -> bool:
         """Return whether a pod is for Linux nodes, or runs as a local program."""
         spec = pod["spec"]
-        if list_linux_selectors(spec) or self._runs_locally(pod, spec["containers"][0]):
+        if requires_linux(spec) or self._runs_locally(pod, spec["containers"][0]):
             return True
         return not is_meant_for_board(self._store, spec, needs_board=needs_board)
 

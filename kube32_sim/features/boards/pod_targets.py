@@ -1,10 +1,10 @@
-"""Tell from a pod's `nodeName` and `nodeSelector` whether its author means it for a board or for a Linux node."""
+"""Tell from a pod's choice of nodes whether its author means it for a board or for a Linux node."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.group_resources import NODES
-from kube32_sim.apimachinery.meta import get_labels, get_name
+from kube32_sim.apimachinery.meta import get_labels, get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.storage.interface import Store
@@ -30,6 +30,20 @@ def list_linux_selectors(spec: JsonObject) -> list[str]:
     """Return the labels by which a pod's `nodeSelector` asks for Linux."""
     selector = spec.get("nodeSelector") or {}
     return [label for label in OS_LABELS if selector.get(label) == "linux"]
+
+
+def requires_linux(spec: JsonObject) -> bool:
+    """Return whether a pod's `nodeSelector` asks for Linux, or each term of its required node affinity does."""
+    required = get_nested(spec, "affinity.nodeAffinity.requiredDuringSchedulingIgnoredDuringExecution") or {}
+    terms = required.get("nodeSelectorTerms") or ()
+    return bool(list_linux_selectors(spec) or (terms and all(map(_selects_linux, terms))))
+
+
+def _selects_linux(term: JsonObject) -> bool:
+    return any(
+        item.get("key") in OS_LABELS and item.get("operator") == "In" and item.get("values") == ["linux"]
+        for item in term.get("matchExpressions") or ()
+    )
 
 
 class _Node(NamedTuple):

@@ -11,6 +11,7 @@ from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.apis.kube32.demand import is_misspelled_resource
+from kube32_sim.apis.kube32.modules import get_image
 from kube32_sim.apis.kube32.peripherals import DEVICE_DOMAIN, DEVICES, PERIPHERALS, PSRAM
 from kube32_sim.apiserver.admission.plugins.pod_security import POD_TEMPLATE_PATHS
 from kube32_sim.apiserver.admission.plugins.wasm_overhead import set_overhead
@@ -48,10 +49,11 @@ class PodWarningHook(KindHook):
         if has_workload_owner(write.obj):
             return  # The workload's author has already been warned. An operator's author has not.
         if resource == PODS:
-            if write.old is not None:
-                return
-            self._check_pod(write.obj, write)
-            write.warnings += self._check_node_name(write.obj)
+            if write.old is None:
+                self._check_pod(write.obj, write)
+                write.warnings += self._check_node_name(write.obj)
+            elif get_image(write.obj) != get_image(write.old):
+                self._module_check.warn(write.obj, write)
         else:
             path = ".".join(POD_TEMPLATE_PATHS[resource])
             template = get_nested(write.obj, path)

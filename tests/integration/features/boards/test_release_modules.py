@@ -65,6 +65,20 @@ async def test_container_image_gets_one_warning(api):
     assert "image redis" in await get_warning(api, POD_PATH, image_pod("c", "redis"))
 
 
+async def test_changed_image_of_a_pod_gets_the_warning(api):
+    await api("POST", POD_PATH, image_pod("a", "wasm://embedded/echo"))
+    change = [{"op": "replace", "path": "/spec/containers/0/image", "value": "nginx"}]
+    response = await api("PATCH", f"{POD_PATH}/a", change, Content_Type="application/json-patch+json")
+    assert "image nginx: not found" in response.header("Warning")
+
+
+@pytest.mark.parametrize(("systems", "is_warned"), [(["linux"], False), (["linux", "freertos"], True)])
+async def test_pod_whose_affinity_requires_linux_gets_no_warning(api, systems, is_warned):
+    terms = [{"matchExpressions": [{"key": "kubernetes.io/os", "operator": "In", "values": [os]}]} for os in systems]
+    affinity = {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": terms}}}
+    assert ("nginx" in await get_warning(api, POD_PATH, image_pod("a", "nginx", affinity=affinity))) == is_warned
+
+
 async def test_dry_run_does_not_use_up_the_warning(api):
     assert "nginx" in await get_warning(api, f"{POD_PATH}?dryRun=All", image_pod("a", "nginx"))
     assert "nginx" in await get_warning(api, POD_PATH, image_pod("a", "nginx"))
