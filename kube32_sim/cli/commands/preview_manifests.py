@@ -97,7 +97,9 @@ def _choose_firmware(profile: ProfileChoice, state: ClusterState, detection: Det
     name = detection.firmware.name
     print_stderr(f"Using --firmware {name} because {detection.reason}")
     state.warnings.add(Kind.NEWER_RELEASE, detection.newer_release or (), known=name)
-    state.warnings.add(Kind.UNKNOWN_RELEASE, detection.unknown_versions, used=name, newest=NEWEST_FIRMWARE.name)
+    newest = NEWEST_FIRMWARE.name
+    remedy = "" if name == newest else f"; if that is a later release, pass --firmware {newest}"
+    state.warnings.add(Kind.UNKNOWN_RELEASE, detection.unknown_versions, used=name, remedy=remedy)
     return name
 
 

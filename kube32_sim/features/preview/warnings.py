@@ -299,8 +299,7 @@ class Kind(Enum):
     UNKNOWN_RELEASE = Definition(
         Severity.UNCERTAIN,
         "an unknown version of kube32",
-        "the boards report a version that kube32-sim does not know ({objects}), so it uses the rules of {used}; "
-        "if that is a later release, pass --firmware {newest}",
+        "the boards report a version that kube32-sim does not know ({objects}), so it uses the rules of {used}{remedy}",
     )
     NO_BOARDS = Definition(
         Severity.UNCERTAIN,
