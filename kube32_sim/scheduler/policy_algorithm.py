@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from kube32_sim.kestrel.affinity import AffinityFilter, build_affinity_filter
 from kube32_sim.kestrel.filters import evaluate_node, format_fit_error, passes_static_filters
-from kube32_sim.kestrel.models import Node, PodSpec
+from kube32_sim.kestrel.models import Node, PodSpec, Request
 from kube32_sim.scheduler.interface import Decision, SchedulingAlgorithm
 
 
@@ -49,17 +49,23 @@ class PolicyAlgorithm(SchedulingAlgorithm):
         node_name, victims = self.find_preemption(spec, nominated) or ("", ())
         return Decision(None, message, nominated=node_name, victims=victims, spec=spec)
 
+    def build_request(self, spec: PodSpec) -> Request:
+        """Return what the filters check for a pod, given the present state of the nodes."""
+        return spec.request
+
     def select_node(self, spec: PodSpec) -> tuple[int, Node] | None:
-        return self.cache.picker.choose(spec.request, self.build_affinity_filter(spec))
+        return self.cache.picker.choose(self.build_request(spec), self.build_affinity_filter(spec))
 
     def get_runner_up(self) -> tuple[int, str] | None:
         return self.cache.picker.get_runner_up()
 
     def list_nodes_with_score(self, spec: PodSpec, score: int) -> list[str]:
-        return self.cache.picker.list_nodes_with_score(spec.request, score, self.build_affinity_filter(spec))
+        return self.cache.picker.list_nodes_with_score(
+            self.build_request(spec), score, self.build_affinity_filter(spec)
+        )
 
     def count_rejections(self, spec: PodSpec) -> Counter[str]:
-        return self.cache.picker.count_rejections(spec.request, self.build_affinity_filter(spec))
+        return self.cache.picker.count_rejections(self.build_request(spec), self.build_affinity_filter(spec))
 
     def run_filters(self, spec: PodSpec, nodes: Collection[Node]) -> dict[str, str]:
         _, rejected = self.evaluate(spec, nodes)
@@ -67,10 +73,11 @@ class PolicyAlgorithm(SchedulingAlgorithm):
 
     def evaluate(self, spec: PodSpec, nodes: Collection[Node]) -> tuple[dict[str, int], dict[str, str]]:
         affinity = self.build_affinity_filter(spec)
+        request = self.build_request(spec)
         scores: dict[str, int] = {}
         rejected: dict[str, str] = {}
         for node in nodes:
-            result = evaluate_node(self.model.policy, spec.request, node)
+            result = evaluate_node(self.model.policy, request, node)
             if isinstance(result, str):
                 rejected[node.name] = result
             elif affinity is not None and (reason := affinity.find_rejection_reason(node)):

@@ -16,7 +16,7 @@ from functools import lru_cache
 
 from kube32_sim.apis.kube32.memory import select_overhead
 from kube32_sim.kestrel.bindings import get_eviction_sort_key
-from kube32_sim.kestrel.models import Node, PodSpec
+from kube32_sim.kestrel.models import Node, PodSpec, Request
 from kube32_sim.kestrel.preemption import PreemptionEvaluator
 from kube32_sim.kestrel.specs import TAINT_EFFECTS
 from kube32_sim.options import BASELINE, Firmware
@@ -63,6 +63,9 @@ class KestrelAlgorithm(PolicyAlgorithm):
             pod = replace(pod, requirements=replace(pod.requirements, spec=spec))
         return super().schedule(pod)
 
+    def build_request(self, spec: PodSpec) -> Request:
+        return restrict_to_peripherals(self.cache, spec).request
+
     def build_checked_spec(self, pod: PodInfo) -> PodSpec:
         spec = restrict_to_peripherals(self.cache, restrict_to_claim(self.cache, pod))
         if not pod.is_requeued and not pod.nominated:
@@ -81,7 +84,7 @@ class KestrelAlgorithm(PolicyAlgorithm):
     def select_node_for_victim(self, spec: PodSpec) -> tuple[int, Node] | None:
         """Return the score and the node that a pod would get if it were a waiting victim, or None if none fits."""
         self.board_memory.refresh()
-        return self.select_node(restrict_to_peripherals(self.cache, _restrict_victim(spec)))
+        return self.select_node(_restrict_victim(spec))
 
     def _compute_decision(self, spec: PodSpec, nominated: Node | None) -> Decision:
         spec = restrict_to_peripherals(self.cache, spec)

@@ -9,7 +9,7 @@ from kube32_sim.apis.core.node_state import MEMORY_RESOURCES
 from kube32_sim.apis.core.pod.state import list_container_statuses
 from kube32_sim.apis.kube32.demand import list_granted_requests, read_demand
 from kube32_sim.apis.kube32.memory import Overhead
-from kube32_sim.kestrel.models import Node
+from kube32_sim.kestrel.models import Node, PodSpec
 from kube32_sim.kestrel.policies import KESTREL
 from kube32_sim.options import Firmware
 from kube32_sim.scheduler.cache import PodInfo, PodRequirements, ResourceModel
@@ -43,8 +43,13 @@ def _read_pod(
         labels = build_pod_labels(pod)
         return old if old.spec.labels == labels else replace(old, spec=replace(old.spec, labels=labels))
     requirements = translate_pod(pod, overhead)
-    demand = read_demand(list_granted_requests(pod["spec"]), get_annotations(pod)) if reads_peripherals else None
-    return replace(requirements, spec=replace(requirements.spec, peripherals=demand)) if demand else requirements
+    return replace(requirements, spec=with_peripherals(requirements.spec, pod)) if reads_peripherals else requirements
+
+
+def with_peripherals(spec: PodSpec, pod: JsonObject) -> PodSpec:
+    """Return a pod's spec with the pins and buses that a board would have to grant it."""
+    demand = read_demand(list_granted_requests(pod["spec"]), get_annotations(pod))
+    return replace(spec, peripherals=demand) if demand else spec
 
 
 def _can_reuse_requirements(previous: PodInfo, pod: JsonObject) -> bool:

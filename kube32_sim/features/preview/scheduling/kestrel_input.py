@@ -19,17 +19,20 @@ from kube32_sim.features.preview.scheduling.boards import is_running
 from kube32_sim.features.preview.scheduling.dry_run import BoundPod, DryRunScheduler
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Kind, Warnings
-from kube32_sim.kestrel.models import NODE, ZONE, Amounts, Node
+from kube32_sim.kestrel.models import NODE, ZONE, Node
 from kube32_sim.options import KubeletRules
 from kube32_sim.scheduler.cache import (
     HOSTNAME_LABEL,
     UNCOUNTABLE_REASON,
     ZONE_LABEL,
+    BoardHardware,
     NodeInfo,
+    ResourceModel,
     SchedulerCache,
     get_effective_spec,
 )
 from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
+from kube32_sim.scheduler.kestrel.model import with_peripherals
 from kube32_sim.scheduler.kestrel.refusals import ZONE_REMEDY, needs_linux
 from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
 from kube32_sim.scheduler.kestrel.translation.held_resources import FITTED_RESOURCES
@@ -92,7 +95,9 @@ def load_kestrel(state: ClusterState, candidates: Sequence[CandidatePod]) -> Dry
     lines += _validate_topology(state.nodes, users)
     if lines:
         raise PreviewError("\n".join(dict.fromkeys(lines)))
-    _credit_reported_pods(nodes, boards, bound)
+    reported = _group_reported_pods(boards, bound)
+    _credit_reported_pods(nodes, boards, reported)
+    hardware = _read_idle_hardware(algorithm.model, boards, reported)
     warnings = Warnings()
     _check_nodes(state.nodes, nodes.values(), NODE in users, warnings)
     for pod in new:
@@ -115,24 +120,47 @@ def load_kestrel(state: ClusterState, candidates: Sequence[CandidatePod]) -> Dry
                 reason = UNCOUNTABLE_REASON.format(f"{format_namespaced_name(pod.obj)}: {problem.field}")
                 nodes[host.name] = replace(host, unschedulable_reason=host.unschedulable_reason or reason)
     for node in nodes.values():
-        algorithm.cache.set_node(NodeInfo(node))
+        algorithm.cache.set_node(NodeInfo(node, hardware=hardware.get(node.name)))
     existing = list(_assume_bound_pods(algorithm.cache, bound, state.nodes))
     rules = KubeletRules(loads_modules=state.is_strict, firmware=state.firmware)
     return DryRunScheduler(algorithm, warnings, lambda: existing, boards, rules=rules)
 
 
-def _credit_reported_pods(
-    nodes: dict[str, Node], boards: Mapping[str, JsonObject], bound: Iterable[TranslatedPod]
-) -> None:
-    """Add to `nodes` the requests that the boards have already subtracted, as a running scheduler's cache does."""
-    usages: dict[str, list[Amounts]] = {}
+def _group_reported_pods(
+    boards: Mapping[str, JsonObject], bound: Iterable[TranslatedPod]
+) -> dict[str, list[TranslatedPod]]:
+    """Return the pods that each board has already subtracted from its report."""
+    reported: dict[str, list[TranslatedPod]] = {}
     for pod in bound:
         name = pod.obj["spec"]["nodeName"]
         if name not in boards or not is_running(pod.obj):
             continue
         if has_simulated_kubelet(boards[name]) or get_revision(pod.obj) <= get_revision(boards[name]):
-            usages.setdefault(name, []).append(pod.translation.usage)
-    for name, usage in usages.items():
+            reported.setdefault(name, []).append(pod)
+    return reported
+
+
+def _read_idle_hardware(
+    model: ResourceModel, boards: Mapping[str, JsonObject], reported: Mapping[str, Sequence[TranslatedPod]]
+) -> dict[str, BoardHardware]:
+    """Return what each board would report without its pods, because the dry run subtracts those itself."""
+    if model.read_hardware is None:
+        return {}
+    from kube32_sim.kubelet.takeover.wiring import release_peripherals
+
+    hardware = {name: model.read_hardware(node) for name, node in boards.items()}
+    for name, pods in reported.items():
+        if inventory := release_peripherals(boards[name], [pod.obj for pod in pods]):
+            hardware[name] = hardware[name]._replace(inventory=inventory)
+    return hardware
+
+
+def _credit_reported_pods(
+    nodes: dict[str, Node], boards: Mapping[str, JsonObject], reported: Mapping[str, Sequence[TranslatedPod]]
+) -> None:
+    """Add to `nodes` the requests that the boards have already subtracted, as a running scheduler's cache does."""
+    for name, pods in reported.items():
+        usage = [pod.translation.usage for pod in pods]
         constant = list_constant_resources(boards[name])
         columns = zip(FITTED_RESOURCES, nodes[name].free, *usage, strict=True)
         total = tuple(free if resource in constant else free + sum(used) for resource, free, *used in columns)
@@ -292,7 +320,8 @@ def _assume_bound_pods(
                     "spec.affinity", f"has zone terms, but no zone is set on {format_noun_and_names('node', zoneless)}"
                 )
             )
-        entry = cache.new_pod(get_effective_spec(pod.translation.spec, node))
+        spec = with_peripherals(pod.translation.spec, pod.obj) if cache.model.read_hardware else pod.translation.spec
+        entry = cache.new_pod(get_effective_spec(spec, node))
         cache.assume(entry, node.name)
         yield BoundPod(pod.obj, node.name, entry, tuple(ignored_constraints))
 

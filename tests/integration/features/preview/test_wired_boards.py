@@ -66,6 +66,20 @@ def ask(tmp_path, run_cli):
 
 
 @pytest.mark.parametrize("profile", ["kube32", "kestrel"])
+@pytest.mark.parametrize(("requests", "expected"), [("i2c", 2), ("gpio-5", 1), ("gpio=9", 5)])
+def test_how_many_moves_on_from_a_board_that_lacks_the_pins(ask, profile, requests, expected):
+    _, status = ask("generic=1,s31-coreboard=1", build_workload(requests), "--how-many", "--profile", profile)
+    assert status["capacity"]["rounds"] == expected
+
+
+@pytest.mark.parametrize("profile", ["kube32", "kestrel"])
+def test_how_many_subtracts_a_running_pod_once(ask, profile):
+    objects = [export_board(C3, C3.replace("4fb", "4f8").replace("/1b/", "/18/")), export_pod("old", "gpio=2")]
+    _, status = ask(objects, build_workload("gpio=2"), "--how-many", "--profile", profile)
+    assert status["capacity"]["rounds"] == 3
+
+
+@pytest.mark.parametrize("profile", ["kube32", "kestrel"])
 @pytest.mark.parametrize(
     ("workload", "expected"),
     [
