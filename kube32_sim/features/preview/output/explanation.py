@@ -31,7 +31,8 @@ def _format_explanation(explanation: Explanation, *, wide: bool) -> list[str]:
     lines = [f"{name} does not fit: {escape_unprintable(explanation.placement.note or explanation.placement.message)}"]
     lines += [f"  {escape_unprintable(detail)}" for detail in explanation.details]
     if not explanation.is_created:
-        return [*lines, "No changes were tried, because the pod would not be created."]
+        fate = "would fail, and be removed" if explanation.placement.node else "would not be created"
+        return [*lines, f"No changes were tried, because the pod {fate}."]
     if explanation.suggestions:
         return [*lines, "", *_format_changes(explanation.suggestions, wide=wide)]
     if explanation.pair:

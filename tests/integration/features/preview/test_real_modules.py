@@ -52,6 +52,12 @@ def test_image_of_a_registry_fits_no_number_of_times(preview_files):
     assert "ErrImagePull" in read_no(preview_files, [board(ECHO)], deployment("nginx"), "--how-many")
 
 
+def test_explanation_does_not_deny_that_a_failing_pod_is_created(preview_files):
+    output = read_no(preview_files, [board(ECHO)], deployment("nginx"), "--explain", "web-0")
+    assert "ErrImagePull" in output
+    assert "because the pod would fail, and be removed" in output
+
+
 def test_image_of_a_registry_stays_a_yes_on_simulated_boards(tmp_path, run_cli):
     (tmp_path / "app.json").write_text(json.dumps(deployment("nginx")))
     assert run_cli("preview", "--nodes", "2", "--firmware", "0.2", "-f", tmp_path / "app.json").exit_code == 0
