@@ -93,6 +93,12 @@ declare namespace Kube {
     containers?: Container[];
     initContainers?: Container[];
     ephemeralContainers?: Container[];
+    volumes?: { persistentVolumeClaim?: { claimName: string } }[];
+  }
+
+  interface Claim extends Item {
+    spec?: { resources?: { requests?: Strings } };
+    status?: { phase?: string };
   }
 
   interface PodStatus {

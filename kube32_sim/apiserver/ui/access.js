@@ -54,7 +54,8 @@ export class Access {
     const { token, answers } = this.api;
     const refusals = [...new Set(this.denied.map((watch) => watch.error?.message))].join("\n");
     if (this.isRejected) return refusals;
-    if (this.isLockedOut) return `${refusals}\nChoose a namespace that you may read below, or sign in with ${token ? "another" : "a"} token.`;
+    if (this.isLockedOut && !token) return "This server needs a token. Sign in, or choose a namespace that you may read without one.";
+    if (this.isLockedOut) return `${refusals}\nChoose a namespace that you may read below, or sign in with another token.`;
     if (!token) return "Sign in to see more.";
     if (!answers) return "The server does not answer.";
     const isAccepted = this.watches.some((watch) => ["live", "denied"].includes(watch.status));

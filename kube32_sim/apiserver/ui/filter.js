@@ -1,23 +1,33 @@
-// The language of the filter: words, and the requirements of kubectl's label selectors.
-// This module has no side effects, so tests can run it in Node.js.
+// The language of the filter. It has no side effects, so tests can run it in Node.js.
+//
+// An item must match every term, and a term looks at nothing but that item:
+//
+//   WORD                         It is part of something that is known about the item.
+//   KEY=VALUE, KEY in (A, B)     The item has such a pair, such as a label, a taint, a condition or a pod's label.
+//   !WORD, KEY!=VALUE, KEY notin (A, B)     The opposite.
 
 /**
  * What the filter knows about a node or a pod.
  * @typedef {object} Subject
- * @property {string[]} labels Its own labels, as "key=value".
- * @property {string[]} texts Everything else. Some have the same form, such as taints and the labels of a node's pods.
+ * @property {string[]} texts Those with the form "key=value" are also pairs.
+ * @property {string[]} pairs Further pairs, which no word matches. Otherwise, "pressure" would find "DiskPressure=False".
  * @property {boolean} isReady
  */
 
+const NAME = String.raw`[\p{L}\p{N}_.:/@+\-]`;
+const END = String.raw`(?=[\s,]|$)`;
 const TERM = new RegExp([
-  /(?<key>[^\s,=!]+)(?<operator>==?|!=)(?<values>[^\s,]*)/,
-  /(?<key>[^\s,=!]+)\s+(?<operator>in|notin)\s*\((?<values>[^)]*)\)?/,
-  /(?<operator>!)\s*(?<key>[^\s,]+)/,
-  /[^\s,]+/,
-].map(({ source }) => source).join("|"), "g");
+  String.raw`(?<key>${NAME}+)(?<operator>==?|!=)(?<values>${NAME}*)${END}`,
+  String.raw`(?<key>${NAME}+)\s+(?<operator>in|notin)\s*\((?<values>(?:${NAME}|[\s,])*)\)?${END}`,
+  // These would otherwise be searched for as words, and match by chance.
+  String.raw`${NAME}+\s+(?:in|notin)\s+[^\s,]+|(?:and|or|not)\s+[^\s,]+`,
+  String.raw`(?<operator>!)?\s*(?<word>${NAME}+)${END}`,
+  String.raw`[^\s,]+`,
+].map((pattern) => String.raw`(?![\s,])(?:${pattern})`).join("|"), "gu");
+const NEGATIONS = ["!", "!=", "notin"];
 
 /**
- * Return the items that match every term of the text. Case does not matter.
+ * Return the items that match the text, whose case does not matter, and a note if the user may have meant something else.
  * @template Item
  * @param {Item[]} items
  * @param {string} text
@@ -25,12 +35,23 @@ const TERM = new RegExp([
  */
 export function applyFilter(items, text, describe) {
   const normalized = text.toLowerCase().replace(/\bnot\s+ready\b/g, "notready").replace(/\s+(==?|!=)\s*/g, "$1");
-  const terms = [...normalized.matchAll(TERM)];
-  if (!terms.length) return items;
-  const subjects = items.map(describe);
-  const tests = terms.map(({ 0: word, groups: { key, operator, values = "" } = {} }) =>
-    (key ? compileRequirement(key, operator, values, subjects) : compileWord(word)));
-  return items.filter((_, index) => tests.every((test) => test(subjects[index])));
+  const terms = [...normalized.matchAll(TERM)].map(({ 0: source, groups = {} }) => ({ source, groups }));
+  if (!terms.length) return { matches: items, note: "" };
+  const unclear = terms.find(({ groups }) => !groups.key && !groups.word);
+  if (unclear) {
+    return { matches: [], note: `The filter does not understand "${unclear.source}". Write WORD, !WORD, KEY=VALUE, KEY!=VALUE or KEY in (A, B).` };
+  }
+  const subjects = items.map(describe).map(({ texts, pairs, isReady }) => (
+    { texts: toLowerCase(texts), pairs: toLowerCase([...texts, ...pairs, `ready=${isReady}`]), isReady }));
+  const tests = terms.map(({ groups: { key, word, operator, values } }) => {
+    const test = key ? compilePair(key, values) : compileWord(word);
+    return (/** @type {Subject} */ subject) => test(subject) !== NEGATIONS.includes(operator);
+  });
+  const unknown = terms.map(({ groups }) => groups.key).find((key) => key && !subjects.some(compilePair(key, "")));
+  return {
+    matches: items.filter((_, index) => tests.every((test) => test(subjects[index]))),
+    note: unknown && items.length ? `Nothing here has the key "${unknown}".` : "",
+  };
 }
 
 /**
@@ -40,33 +61,25 @@ export function applyFilter(items, text, describe) {
  */
 function compileWord(word) {
   if (word === "ready" || word === "notready") return ({ isReady }) => isReady === (word === "ready");
-  return ({ labels, texts }) => [...labels, ...texts].some((text) => text.toLowerCase().includes(word));
+  return ({ texts }) => texts.some((text) => text.includes(word));
 }
 
 /**
- * A key that some subject has as a label selects what it does in kubectl. Any other key is looked up in the texts.
  * The key's prefix and a taint's effect are optional, and so is a value that has not been typed yet.
  * @param {string} key
- * @param {string} operator
  * @param {string} values Separated by commas.
- * @param {Subject[]} subjects
  * @returns {(subject: Subject) => boolean}
  */
-function compileRequirement(key, operator, values, subjects) {
-  const labels = subjects.flatMap((subject) => subject.labels).map(splitPair);
-  const isWholeKey = labels.some(([name]) => name === key);
-  /** @param {string[]} pair */
-  const hasKey = ([name]) => name === key || (!isWholeKey && name.endsWith(`/${key}`));
-  const hasEffect = values.includes(":"); // A taint often has the same key as a label.
-  const isLabel = labels.some(hasKey) && !hasEffect;
+function compilePair(key, values) {
   const wanted = values.split(",").map((value) => value.trim());
-  /** @param {string[]} pair */
-  const hasValue = ([, value]) => !values || wanted.some((start) => `${value}:`.startsWith(`${start}:`));
-  const isNegated = ["!", "!=", "notin"].includes(operator);
-  return (subject) => (isLabel ? subject.labels : subject.texts).map(splitPair).filter(hasKey).some(hasValue) !== isNegated;
+  return ({ pairs }) => pairs.some((pair) => {
+    const [name, value] = pair.split("=");
+    const hasKey = value !== undefined && (name === key || name.endsWith(`/${key}`));
+    return hasKey && (!values || wanted.some((start) => `${value}:`.startsWith(`${start}:`)));
+  });
 }
 
-/** @param {string} text */
-function splitPair(text) {
-  return text.toLowerCase().split("=");
+/** @param {string[]} texts */
+function toLowerCase(texts) {
+  return texts.map((text) => text.toLowerCase());
 }

@@ -46,11 +46,11 @@ export class Freshness {
 
   summarize() {
     if (this.paused) return ["paused", "Paused"];
-    if (this.server.status === "stale") return ["lost", "Disconnected, retrying"];
+    if (this.server.status === "stale") return ["lost", "Disconnected"];
     const stale = select(this.pollers, "stale");
     if (stale.length) return ["stale", `Not up to date: ${listNames(stale)}`];
     if (select(this.pollers, "loading").length) return ["connecting", "Connecting…"];
-    return this.access.isLockedOut ? ["denied", `Access denied: ${listNames(this.access.denied)}`] : ["live", "Live"];
+    return this.access.isLockedOut ? ["denied", "Access denied"] : ["live", "Live"];
   }
 }
 

@@ -21,9 +21,13 @@ export function createDeviceList(state, api) {
   return new PolledList(api, { id: "devices", group: GROUP, kinds: ["Device"], summarize });
 }
 
-/** @param {Api} api */
-export function createFirmwareList(api) {
-  return new PolledList(api, { id: "firmware", group: GROUP, kinds: ["FirmwareRollout"], summarize: summarizeFirmwareRollout });
+/**
+ * @param {State} state
+ * @param {Api} api
+ */
+export function createFirmwareList(state, api) {
+  const onLoad = state.listRollouts.bind(state);
+  return new PolledList(api, { id: "firmware", group: GROUP, kinds: ["FirmwareRollout"], summarize: summarizeFirmwareRollout, onLoad });
 }
 
 /**

@@ -3,7 +3,7 @@
 /** @import { NodeRecord, PodRecord } from "./objects.js" */
 import { RESOURCES, formatAmount } from "./quantities.js";
 
-/** @typedef {{state: "bad" | "degraded" | "good", text: string, failing: number}} Health */
+/** @typedef {{state: "bad" | "degraded" | "good", text: string, failing: number, isStranding: boolean}} Health */
 
 /** @type {Record<string, string>} */
 const READY = { True: "Ready", False: "Not ready", Unknown: "Unreachable" };
@@ -19,7 +19,7 @@ export function pluralize(count, noun) {
 }
 
 /**
- * The state of a node that is not ready is "bad". `failing` counts pods.
+ * The state of a node that is not ready is "bad". `failing` counts pods, and `isStranding` says that some are cut off.
  * @param {NodeRecord} node
  * @param {PodRecord[]} pods
  * @returns {Health}
@@ -45,7 +45,8 @@ export function nodeHealth(node, pods) {
     ? [outage, "not yet detected", ...problems.slice(1)]
     : [READY[node.ready] ?? node.ready, ...problems];
   const readyState = problems.length ? "degraded" : "good";
-  return { state: ready ? readyState : "bad", text: words.join(", "), failing };
+  const isStranding = Boolean(!ready || undetected) && pods.some((pod) => pod.tone !== "done");
+  return { state: ready ? readyState : "bad", text: words.join(", "), failing, isStranding };
 }
 
 /**
@@ -54,21 +55,29 @@ export function nodeHealth(node, pods) {
  */
 export function describeUpdate({ state, step }) {
   const updating = step ? `updating firmware (${step})` : "updating firmware";
-  return { "": "", updating, "rolled-back": "firmware rolled back", failed: "firmware update failed" }[state];
+  const failed = step === "TimedOut" ? "firmware update timed out" : "firmware update failed";
+  return { "": "", updating, "rolled-back": "firmware rolled back", failed }[state];
 }
 
 /**
- * Return the nodes, worst first.
+ * Return the nodes, worst first, which is the one that is next to lose a pod.
  * @param {NodeRecord[]} nodes
  */
 export function sortByHealth(nodes) {
-  return nodes.map((node) => ({ node, rank: rankHealth(node) })).toSorted((a, b) => a.rank - b.rank).map(({ node }) => node);
+  const ranked = nodes.map((node) => ({ node, eviction: findEvictionTime(node), rank: rankHealth(node) }));
+  return ranked.toSorted((a, b) => a.eviction - b.eviction || a.rank - b.rank).map(({ node }) => node);
+}
+
+/** @param {NodeRecord} node */
+function findEvictionTime({ forecast }) {
+  const eviction = forecast?.deadlines?.find(({ type }) => type === "Eviction");
+  return eviction ? Date.parse(eviction.time) : Number.MAX_SAFE_INTEGER;
 }
 
 /** @param {NodeRecord} node */
 function rankHealth({ health, forecast, fault }) {
   return [
-    health.state === "bad" && forecast?.deadlines?.length, // It is about to lose its pods.
+    health.isStranding,
     health.state === "bad",
     fault || forecast?.late, // A flapping node counts even while it is connected.
     health.failing,

@@ -22,6 +22,7 @@ export const KINDS = {
 
 export const EVENTS = { api: "api/v1", plural: "events", namespaced: true };
 export const ENDPOINT_SLICES = { api: "apis/discovery.k8s.io/v1", plural: "endpointslices", namespaced: true };
+export const CLAIMS = { api: "api/v1", plural: "persistentvolumeclaims", namespaced: true };
 export const CLOCKS = simulatorResource("clocks");
 
 /** @param {string} plural */

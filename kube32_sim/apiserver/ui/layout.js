@@ -1,7 +1,7 @@
 // The layout of a narrow window, which has one column: problems and workloads come before the list of all nodes.
 
 /** @import { Clock } from "./clock.js" */
-/** @import { State } from "./state.js" */
+/** @import { Nodes } from "./nodes.js" */
 import { $, findTarget } from "./dom.js";
 import { NodeProblems } from "./node-problems.js";
 
@@ -9,13 +9,13 @@ const NARROW = matchMedia("(max-width: 60rem)"); // as in the style sheets
 
 export class Layout {
   /**
-   * @param {State} state
+   * @param {Nodes} nodes
    * @param {Clock} clock
    * @param {() => void} onChange Called when the window becomes narrow or wide.
    */
-  constructor(state, clock, onChange) {
-    this.state = state;
-    this.problems = new NodeProblems("top-problems", clock, "among the nodes below");
+  constructor(nodes, clock, onChange) {
+    this.nodes = nodes;
+    this.problems = new NodeProblems(clock);
     this.placePanels();
     NARROW.addEventListener("change", () => {
       this.placePanels();
@@ -27,12 +27,19 @@ export class Layout {
 
   /** Move the panels instead of setting their `order`, so that the keyboard and screen readers follow the same order. */
   placePanels() {
-    if (NARROW.matches) $("nodes").before($("panels"));
-    else $("overview").prepend($("panels"));
+    if (NARROW.matches) {
+      $("nodes").before($("node-problems-box"), $("panels"));
+    } else {
+      $("scope").after($("node-problems-box"));
+      $("overview").prepend($("panels"));
+    }
   }
 
+  /** Whether the list is shown depends on the view and the size of the cluster, and never on a node's health. */
   drawProblems() {
-    const nodes = NARROW.matches ? [...this.state.nodes.values()].filter((node) => node.health.state !== "good") : [];
-    this.problems.draw(nodes);
+    const { state, showsPods, showsFewCards } = this.nodes;
+    const isHidden = state.denied.has("nodes") || (!NARROW.matches && (showsPods || showsFewCards));
+    $("node-problems-box").hidden = isHidden;
+    this.problems.draw(isHidden ? [] : this.nodes.listAll(), state.synced.has("nodes"));
   }
 }

@@ -10,7 +10,6 @@ import { mayOpen } from "./permissions.js";
 
 const DEFAULTS = { namespace: "", filter: "", only: "all", view: "auto", color: "state", selected: "", tab: "status" };
 const NAMES = /** @type {(keyof Settings)[]} */ (Object.keys(DEFAULTS));
-const STEPS = ["namespace", "only", "selected"]; // the settings that Back undoes, unlike single keystrokes in the filter
 const LINKS = "a[data-ref], a[data-only]";
 
 let settings = readSettings();
@@ -19,7 +18,11 @@ export class PageLocation {
   /** @param {() => void} onChange Called when the `settings` change. */
   constructor(onChange) {
     this.onChange = onChange;
-    addEventListener("popstate", () => this.apply(readSettings(), "replaceState"));
+    this.isTyping = false; // whether the last change was to the filter alone
+    addEventListener("popstate", () => {
+      this.isTyping = false;
+      this.apply(readSettings(), "replaceState");
+    });
     document.addEventListener("click", (event) => {
       const link = findTarget(event, LINKS);
       const changes = link && readChanges(link);
@@ -33,10 +36,16 @@ export class PageLocation {
     return settings;
   }
 
-  /** @param {Partial<Settings>} changes */
+  /**
+   * Back undoes each change, except that of a tab. A run of keystrokes in the filter is one change.
+   * @param {Partial<Settings>} changes
+   */
   update(changes) {
     const next = { ...settings, ...changes };
-    this.apply(next, listChanged(settings, next).some((name) => STEPS.includes(name)) ? "pushState" : "replaceState");
+    const steps = listChanged(settings, next).filter((name) => name !== "tab");
+    const wasTyping = this.isTyping;
+    if (steps.length) this.isTyping = steps.join() === "filter";
+    this.apply(next, steps.length && !(wasTyping && this.isTyping) ? "pushState" : "replaceState");
   }
 
   /**

@@ -39,9 +39,9 @@ const nodes = new Nodes(state, api, page, clock, () => onRedraw("settings"));
 const details = new Details(state, api, page, clock);
 const heartbeats = new Heartbeats(state, api, clock);
 const devices = createDeviceList(state, api);
-const lists = [devices, createFirmwareList(api), createWorkloadList(api), createServiceList(api, devices)];
+const lists = [devices, createFirmwareList(state, api), createWorkloadList(api), createServiceList(api, devices)];
 const panels = new Panels(state, clock);
-const layout = new Layout(state, clock, onNavigate);
+const layout = new Layout(nodes, clock, onNavigate);
 const hints = new Hints(api);
 const preview = new Preview(api);
 
@@ -110,8 +110,8 @@ function draw() {
     nodes.drawControls();
   }
   if (dirty.all || dirty.settings || dirty.nodes.size || (dirty.waiting && nodes.showsPods)) {
+    layout.drawProblems(); // first, because the map fills the space below it
     nodes.draw((name) => dirty.all || dirty.nodes.has(name));
-    layout.drawProblems();
     markSelected($("nodes"), page.settings.selected);
     nodes.map.drawCaption();
   }

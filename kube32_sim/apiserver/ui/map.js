@@ -7,7 +7,6 @@ import { $, findTarget, h, setText, set, sync } from "./dom.js";
 import { findFullest, pluralize } from "./health.js";
 import { describeRenewal } from "./heartbeats.js";
 import { objectLink } from "./location.js";
-import { NodeProblems } from "./node-problems.js";
 import { RovingFocus } from "./roving.js";
 import { chooseColoring } from "./shades.js";
 
@@ -15,7 +14,7 @@ import { chooseColoring } from "./shades.js";
 const MAX_SQUARE = 22; // leaves room for Events below 500 nodes
 const MIN_SQUARE = 7;
 const MIN_HEIGHT = 240;
-const SPACE_BELOW = 44; // for the caption
+const SPACE_BELOW = 76; // for the legend and the caption
 
 export class NodeMap {
   /**
@@ -28,14 +27,12 @@ export class NodeMap {
     this.drawnLegend = "";
     this.grid = $("map");
     this.gridFocus = new RovingFocus(this.grid);
-    this.problems = new NodeProblems("node-problems", clock, "marked on the map");
     /** @type {HTMLElement | null} The cell that has the pointer or the focus. */
     this.pointed = null;
     for (const type of ["pointerover", "focusin"]) {
       this.grid.addEventListener(type, (event) => this.pointAt(findTarget(event, "a") ?? this.pointed));
     }
     this.grid.addEventListener("pointerleave", () => this.pointAt(null));
-    new ResizeObserver(() => requestAnimationFrame(() => this.fit())).observe($("map-head"));
     addEventListener("resize", () => this.fit());
   }
 
@@ -57,7 +54,6 @@ export class NodeMap {
       const { shade } = cell.dataset;
       counts.set(shade, (counts.get(shade) ?? 0) + 1);
     });
-    this.problems.draw([...nodes.values()].filter((node) => node.health.state !== "good" || node.scripted));
     sync($("legend"), new Map(Object.entries(legend)), createLegendItem, (item, label, shade) => {
       const [, text, count] = item.children;
       setText(text, label);

@@ -9,7 +9,7 @@
 import { Boards, comparePods } from "./boards.js";
 import { $, indexBy, setText } from "./dom.js";
 import { applyFilter } from "./filter.js";
-import { abnormalConditions, describeKind, pluralize, sortByHealth } from "./health.js";
+import { abnormalConditions, describeKind, pluralize } from "./health.js";
 import { KINDS, compareNames } from "./kinds.js";
 import { NodeMap } from "./map.js";
 import { describeDenial } from "./permissions.js";
@@ -53,7 +53,7 @@ export class Nodes {
     this.state = state;
     this.page = page;
     this.boards = new Boards(state, api, clock);
-    this.tiles = new Tiles(state, clock);
+    this.tiles = new Tiles(state);
     this.map = new NodeMap(state, clock);
     this.podFocus = new RovingFocus($("pod-list"));
     /** @type {string[]} */
@@ -136,16 +136,25 @@ export class Nodes {
     return this.only in POD_CHOICES;
   }
 
+  /** Whether each node of the cluster has a card, which shows its problems. */
+  get showsFewCards() {
+    return this.state.nodes.size <= MAX_CARDS && ["auto", "cards"].includes($("view").value);
+  }
+
+  /** Return the nodes by name, so that each keeps its place whatever happens to it. */
+  listAll() {
+    return this.sortedNames.flatMap((name) => this.state.nodes.get(name) ?? []);
+  }
+
   listNodes() {
     const { state } = this;
-    const all = this.sortedNames.flatMap((name) => state.nodes.get(name) ?? []);
-    const matches = applyFilter(all, $("filter").value, (node) => describeNode(node, [...state.podsOnNode(node.name).values()]));
+    const matches = filterItems(this.listAll(), (node) => describeNode(node, [...state.podsOnNode(node.name).values()]));
     const isChosen = NODE_CHOICES[this.only];
-    return sortByHealth(matches.filter((node) => isChosen(node, state)));
+    return matches.filter((node) => isChosen(node, state));
   }
 
   listPods() {
-    return applyFilter([...this.state.pods.values()], $("filter").value, describePod).filter(POD_CHOICES[this.only]).toSorted(comparePods);
+    return filterItems([...this.state.pods.values()], describePod).filter(POD_CHOICES[this.only]).toSorted(comparePods);
   }
 
   /**
@@ -164,6 +173,18 @@ export class Nodes {
 }
 
 /**
+ * Return the items that match the filter, and show its note.
+ * @template Item
+ * @param {Item[]} items
+ * @param {(item: Item) => Subject} describe
+ */
+function filterItems(items, describe) {
+  const { matches, note } = applyFilter(items, $("filter").value, describe);
+  setText($("filter-note"), note);
+  return matches;
+}
+
+/**
  * Return what the filter searches: what the page shows about a node and its pods, and what the commands do.
  * @param {NodeRecord} node
  * @param {PodRecord[]} pods
@@ -172,12 +193,13 @@ export class Nodes {
 function describeNode(node, pods) {
   const { firmware } = node;
   const texts = [
-    node.name, describeKind(node), node.health.text, node.fault, node.scripted ? "script" : "", ...node.columns, ...node.taints,
+    node.name, describeKind(node), node.health.text, node.fault, node.scripted ? "script" : "", ...node.columns,
+    ...node.labels, ...node.taints,
     ...abnormalConditions(node).map(({ type, value }) => `${type}=${value}`),
     ...(firmware ? [`firmware=${firmware.version}`, firmware.state, firmware.state.replace("-", "")] : []),
-    ...pods.map(describePod).flatMap((pod) => pod.labels.concat(pod.texts)),
+    ...pods.flatMap((pod) => describePod(pod).texts),
   ];
-  return { labels: node.labels, texts, isReady: node.ready === "True" };
+  return { texts, pairs: node.conditions.map(({ type, value }) => `${type}=${value}`), isReady: node.ready === "True" };
 }
 
 /**
@@ -186,7 +208,7 @@ function describeNode(node, pods) {
  */
 function describePod(pod) {
   const texts = [pod.key, pod.node, pod.shown, pod.phase, pod.ready, pod.unschedulable ? "Unschedulable" : "", pod.tone === "bad" ? "failing" : ""];
-  return { labels: pod.labels, texts, isReady: pod.tone === "good" };
+  return { texts: [...texts, ...pod.labels], pairs: [], isReady: pod.tone === "good" };
 }
 
 /**

@@ -39,12 +39,13 @@ export function nodeRecord(node) {
     reportsFree: summary.isBoard,
     constant: summary.constant,
     simulated: summary.isSimulated,
+    reportedFirmware: summary.firmware,
+    // `State` derives the rest from the node's pods, its forecast and the firmware rollouts.
     firmware: summary.firmware,
-    // `State` derives the rest from the node's pods and its forecast.
     forecast: /** @type {Sim.Forecast | undefined} */ (undefined),
     scripted: false,
     free: /** @type {number[] | null} */ (null),
-    health: /** @type {Health} */ ({ state: "good", text: "", failing: 0 }),
+    health: /** @type {Health} */ ({ state: "good", text: "", failing: 0, isStranding: false }),
   };
 }
 
@@ -75,6 +76,7 @@ export function podRecord(pod) {
     node: spec.nodeName ?? "",
     labels: formatLabels(metadata.labels),
     ownerReferences: metadata.ownerReferences,
+    claims: (spec.volumes ?? []).flatMap((volume) => volume.persistentVolumeClaim?.claimName ?? []),
     containers: [spec.containers, spec.initContainers, spec.ephemeralContainers].flatMap((list) => list ?? []).map(({ name }) => name),
     reported,
     ...reported, // until `applyNodeState` corrects them

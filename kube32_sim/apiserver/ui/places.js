@@ -86,7 +86,7 @@ export function followInput() {
 }
 
 /**
- * Keep an element at its present place in the window, although a fault adds problems and countdowns above it.
+ * Keep an element at its present place in the window, although the cards above it gain and lose pods.
  * @param {Element | null | undefined} element
  */
 function pin(element) {

@@ -70,8 +70,12 @@ export class Preview {
       /** @type {{status: Sim.Preview}} */
       const { status } = await this.api.request("POST", this.api.collectionPath(PREVIEWS), { body, signal });
       const { placements = [], problems = [], workloads = [], warnings = [] } = status;
-      this.showResult(describeAnswer(problems, placements, workloads), problems.length ? "error" : "good", [
-        ...warnings.filter((warning) => !problems.includes(warning)).map((warning) => h("p", { class: "hint" }, warning)),
+      const caveats = warnings.filter((warning) => !problems.includes(warning));
+      const answer = describeAnswer(problems, placements, workloads);
+      const isQualified = !problems.length && caveats.length > 0;
+      const tone = problems.length ? "error" : "good";
+      this.showResult(isQualified ? `${answer} But see ${pluralize(caveats.length, "warning")}:` : answer, isQualified ? "warning" : tone, [
+        ...caveats.map((warning) => h("p", { class: "callout" }, warning)),
         ...workloads.map(({ namespace, name, message }) => h("p", {}, `${name} in ${namespace}: ${message}`)),
         ...placements.map(placement),
       ]);
@@ -82,7 +86,7 @@ export class Preview {
 
   /**
    * @param {string} text
-   * @param {"hint" | "good" | "error"} tone
+   * @param {"hint" | "good" | "warning" | "error"} tone
    * @param {Node[]} children
    */
   showResult(text, tone = "hint", children = []) {

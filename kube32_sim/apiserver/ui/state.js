@@ -26,6 +26,8 @@ export class State {
     this.events = new Map();
     /** @type {Map<string, Sim.Forecast>} By node name. */
     this.forecasts = new Map();
+    /** @type {Set<string>} The names of the nodes at which a firmware rollout has failed. */
+    this.givenUp = new Set();
     /** @type {Map<string, Map<string, PodRecord>>} By node name, and then by pod key. */
     this.onNode = new Map();
     /** @type {Map<string, PodRecord>} */
@@ -106,8 +108,22 @@ export class State {
     }
   }
 
+  /** @param {Kube.FirmwareRollout[]} rollouts */
+  listRollouts(rollouts) {
+    /** @param {string} phase */
+    const listNodes = (phase) => new Set(rollouts.flatMap(({ status }) => (status?.phase === phase && status.node) || []));
+    const before = this.givenUp;
+    this.givenUp = listNodes("Failed").difference(listNodes("Progressing"));
+    for (const name of before.symmetricDifference(this.givenUp)) {
+      const node = this.nodes.get(name);
+      if (!node) continue;
+      this.updateDerived(node);
+      this.onChange("node", name);
+    }
+  }
+
   /**
-   * Update the fields of a node that depend on its pods or its forecast, and those of its pods that depend on it.
+   * Update the fields of a node that depend on its pods, its forecast or a rollout, and those of its pods that depend on it.
    * @param {NodeRecord} node
    */
   updateDerived(node) {
@@ -115,6 +131,10 @@ export class State {
     node.forecast = this.forecasts.get(node.name);
     // A Node that was only applied from a file has no kubelet at all.
     node.scripted = Boolean(node.forecast?.external && node.forecast.renewTime);
+    // A board that never answered cannot report its own failure.
+    const firmware = node.reportedFirmware;
+    const isSilent = firmware?.state === "updating" && (node.unreachable || firmware.step === "Pending");
+    node.firmware = isSilent && this.givenUp.has(node.name) ? { ...firmware, state: "failed", step: "TimedOut", message: null } : firmware;
     node.free = this.hasPodsOf("") ? freeResources(node, pods) : null;
     node.health = nodeHealth(node, pods);
   }

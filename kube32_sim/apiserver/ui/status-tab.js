@@ -4,6 +4,7 @@
 /** @import { Ref } from "./kinds.js" */
 /** @import { PodRecord } from "./objects.js" */
 /** @import { State } from "./state.js" */
+import { describeClaims } from "./claims.js";
 import { h, indexBy } from "./dom.js";
 import { FaultButtons } from "./faults.js";
 import { describeUpdate } from "./health.js";
@@ -38,7 +39,7 @@ async function renderKind(object, context) {
   const common = await listCommonFacts(object.metadata, context);
   switch (object.kind) {
     case "Pod":
-      return podParts(object, common);
+      return podParts(object, [await describeClaims(pods, context), ...common]);
     case "Node":
       return [...nodeParts(object, common, context), ...podList(pods)];
     case "Service":
@@ -48,7 +49,7 @@ async function renderKind(object, context) {
     case "FirmwareRollout":
       return [facts([...rolloutFacts(object), ...common])];
     default:
-      return [facts([...workloadFacts(object), ...common]), ...podList(pods)];
+      return [facts([...workloadFacts(object), await describeClaims(pods, context), ...common]), ...podList(pods)];
   }
 }
 
@@ -148,8 +149,9 @@ function describeState({ running, waiting, terminated } = {}) {
  * @param {Fact[]} common
  * @param {TabContext} context
  */
-function nodeParts({ metadata, status = {}, summary: { firmware } }, common, { api, state, clock }) {
+function nodeParts({ metadata, status = {}, summary: reported }, common, { api, state, clock }) {
   const record = state.nodes.get(metadata.name);
+  const { firmware } = record ?? reported;
   const summary = facts([
     ["Type", record?.board],
     ["Role", record?.controlPlane && "Control plane. The simulated control plane keeps running if this node fails."],

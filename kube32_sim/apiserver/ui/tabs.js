@@ -2,7 +2,7 @@
 
 /** @import { TabContext } from "./details.js" */
 /** @import { PodRecord } from "./objects.js" */
-import { $, h, sync } from "./dom.js";
+import { $, h, setText, sync } from "./dom.js";
 import { EVENTS, objectPath } from "./kinds.js";
 import { eventRecord } from "./objects.js";
 import { formatTime } from "./quantities.js";
@@ -38,10 +38,12 @@ export async function renderEvents({ api, ref, object, signal }) {
 
 /**
  * Show the log of the container that is chosen in the menu, at first the one that the pod's summary names.
- * A node or workload offers the containers of its pods.
+ * A node or workload offers the containers of its pods, and a CronJob those of its latest run first.
  * @param {TabContext} context
  */
-export async function renderLogs({ api, ref, pods, signal }) {
+export async function renderLogs({ api, ref, pods: allPods, signal }) {
+  const hasRuns = ref.kind === "CronJob";
+  const pods = hasRuns ? allPods?.toSorted((a, b) => b.created.localeCompare(a.created)) : allPods;
   /** @type {Map<string, {pod: PodRecord, container: string}>} */
   const sources = new Map();
   for (const pod of pods?.slice(0, MAX_LOG_PODS) ?? []) {
@@ -49,7 +51,10 @@ export async function renderLogs({ api, ref, pods, signal }) {
   }
   const menu = $("log-source");
   const chosen = menu.value;
-  sync(menu, sources, ({ container }, key) => h("option", { value: key }, ref.kind === "Pod" ? container : key));
+  sync(menu, sources, (_, key) => h("option", { value: key }), (option, { pod, container }, key) => {
+    const run = hasRuns ? `${formatTime(pod.created)} · ${pod.shown} · ` : "";
+    setText(option, ref.kind === "Pod" ? container : `${run}${key}`);
+  });
   if (pods?.length) menu.value = sources.has(chosen) ? chosen : `${pods[0].key}/${pods[0].logContainer}`;
   if (menu.selectedIndex === -1) menu.selectedIndex = 0; // The annotation may name a container that does not exist.
   $("log-controls").hidden = !sources.size;

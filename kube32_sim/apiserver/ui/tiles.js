@@ -1,11 +1,10 @@
-// Node tiles, for a fleet: each has the node's name, firmware and type, its memory and a mark for each pod.
+// Node tiles, for a fleet: each has the node's name, firmware, type and state, its memory and a mark for each pod.
+// A fault does not change a tile's height, so its countdowns are in the list of problems.
 
-/** @import { Clock } from "./clock.js" */
 /** @import { NodeRecord, PodRecord } from "./objects.js" */
 /** @import { State } from "./state.js" */
 import { $, h, setText, set, sync } from "./dom.js";
 import { describeKind, nodeUsage } from "./health.js";
-import { drawHeartbeat } from "./heartbeats.js";
 import { compareNames, displayName } from "./kinds.js";
 import { objectLink } from "./location.js";
 import { RovingFocus } from "./roving.js";
@@ -14,13 +13,9 @@ import { createScriptTag, drawBars } from "./widgets.js";
 const MAX_WIDE_TILES = 30;
 
 export class Tiles {
-  /**
-   * @param {State} state
-   * @param {Clock} clock
-   */
-  constructor(state, clock) {
+  /** @param {State} state */
+  constructor(state) {
     this.state = state;
-    this.clock = clock;
     this.list = $("tiles");
     this.focus = new RovingFocus(this.list);
   }
@@ -43,15 +38,15 @@ export class Tiles {
    * @param {NodeRecord} node
    */
   update(tile, node) {
-    const [head, kind, badge, heartbeat, bars, marks] = tile.children;
+    const [head, kind, state, bars, marks] = tile.children;
+    const [badge] = state.children;
     const [, script, version] = head.children;
     set(tile, "data-state", node.health.state);
     script.toggleAttribute("hidden", !node.scripted);
     setText(version, node.firmware?.version ?? "");
     setText(kind, describeKind(node));
-    badge.toggleAttribute("hidden", node.health.state === "good");
     setText(badge, node.health.text);
-    drawHeartbeat(heartbeat, node, this.clock.now());
+    set(badge, "title", node.health.text);
     drawBars(bars, node, nodeUsage(node).slice(0, 1));
     drawMarks(marks, this.state.podsOnNode(node.name));
   }
@@ -63,8 +58,7 @@ function createTile({ name }) {
   return h("li", { class: "tile" },
     h("div", { class: "head" }, title, createScriptTag(), h("span", { class: "version", title: "Firmware version" })),
     h("p", { class: "kind" }),
-    h("p", { class: "badge" }),
-    h("ul", { class: "heartbeat" }),
+    h("div", { class: "state" }, h("p", { class: "badge" })),
     h("div", { class: "bars" }),
     h("div", { class: "marks", role: "group", "aria-label": `Pods on ${name}` }));
 }

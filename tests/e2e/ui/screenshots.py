@@ -48,7 +48,7 @@ def main(folder: Path) -> None:
             with running_greenhouse(directory, off=["scale"]) as server:
                 browser.emulate(prefers_color_scheme="light", prefers_reduced_motion="reduce")
                 open_page(browser, server.url)
-                wait_for_text(browser, "#tiles", "Eviction")
+                wait_for_text(browser, "#node-problems", "Eviction")
                 wait_for_text(browser, "#firmware", "v2")
                 for panel in ("#services", "#workloads", "#devices"):
                     wait_for_text(browser, panel, "unreachable")

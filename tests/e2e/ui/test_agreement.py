@@ -99,7 +99,7 @@ def test_events_show_their_namespace(browser: Browser, server: Server) -> None:
 @pytest.mark.parametrize(
     ("query", "nodes"),
     [
-        ("", ["linux-1", "linux-0"]),
+        ("", ["linux-0", "linux-1"]),
         ("NotReady", ["linux-1"]),
         ("not ready", ["linux-1"]),
         ("Ready", ["linux-0"]),
@@ -109,9 +109,7 @@ def test_events_show_their_namespace(browser: Browser, server: Server) -> None:
         ("Init:0/1", ["linux-0"]),
     ],
 )
-def test_filter_finds_states_and_problems_come_first(
-    browser: Browser, server: Server, query: str, nodes: list[str]
-) -> None:
+def test_filter_finds_states(browser: Browser, server: Server, query: str, nodes: list[str]) -> None:
     open_page(browser, server.url, query=f"filter={query}")
     assert browser.texts("#boards h3") == nodes
 

@@ -81,7 +81,9 @@ def test_verdicts_are_those_of_the_commands(screen: Browser, server: Server) -> 
     assert len(screen.texts("#placements [data-result=DoesNotStart]")) == 2
     assert screen.run(FIND_OVERFLOW) == []
     assert preview(screen, with_kind("Service", service("web", {"app": "wbe"}))).startswith("No: ")
-    assert preview(screen, with_kind("Service", service("more", {"app": "web"}))) == "Yes: no pod would change."
+    named = service("more", {"app": "web"})
+    named["spec"]["ports"][0]["name"] = "http"  # Otherwise, a strict server warns.
+    assert preview(screen, with_kind("Service", named)) == "Yes: no pod would change."
 
 
 def test_log_keeps_its_meaning_and_sign_out_leaves_nothing(screen: Browser, server: Server) -> None:

@@ -13,6 +13,7 @@ from tests.e2e.ui.helpers import (
     item,
     open_page,
     resize,
+    set_fault,
     wait_for_text,
     wait_for_texts,
 )
@@ -58,8 +59,8 @@ def test_boards_show_their_version_while_a_rollout_runs_and_fails(
         assert browser.run(FIND_OVERFLOW) == []
 
         browser.click("#view [value=tiles]")
-        wait_for_texts(browser, ".tile .version", [old, old, "v2"])
-        for text, names in (("v2", [UPDATED]), ("rolled back", [BAD]), ("firmware!=v2", [BAD, UNTOUCHED])):
+        wait_for_texts(browser, ".tile .version", [old, "v2", old])
+        for text, names in (("v2", [UPDATED]), ("rolled back", [BAD]), ("firmware!=v2", [UNTOUCHED, BAD])):
             browser.type("#filter", text)
             wait_for_texts(browser, ".tile h3", names)
 
@@ -68,6 +69,33 @@ def test_boards_show_their_version_while_a_rollout_runs_and_fails(
         assert f"firmware rolled back, generic, firmware {old}" in browser.text("#map-caption")
         assert f"Firmware\n{old}" in browser.text("#details-body")
         assert "was not confirmed and was rolled back" in browser.text("#details-body dl")
+
+
+@pytest.mark.parametrize("setup", ["kube32", "0.2-strict"])
+def test_board_that_never_answers_has_timed_out(browser: Browser, tmp_path: Path, setup: str) -> None:
+    with running_server(tmp_path, *SETUPS[setup], "--clock", "virtual") as server, closing(server.http()) as api:
+        digest = asyncio.run(stage_firmware(server.url, "v2"))
+        api.post("/apis/kube32.io/v1/firmwarerollouts", {"metadata": {"name": "v2"}, "spec": {"sha256": digest}})
+        advance(api, "2s")
+        set_fault(api, UPDATED, "stopped")
+        advance(api, "20m")
+        open_page(browser, server.url, query="filter=failed")
+        wait_for_texts(browser, "#boards .badge", ["Unreachable, powered off, firmware update timed out"])
+
+
+def test_canary_is_shown_as_paused_and_as_blocked(browser: Browser, tmp_path: Path) -> None:
+    with running_server(tmp_path, *SETUPS["0.2-strict"], "--clock", "virtual") as server, closing(server.http()) as api:
+        digest = asyncio.run(stage_firmware(server.url, "v2"))
+        spec = {"sha256": digest, "paused": True, "nodeSelector": {"kubernetes.io/hostname": UPDATED}}
+        api.post("/apis/kube32.io/v1/firmwarerollouts", {"metadata": {"name": "v2"}, "spec": spec})
+        set_fault(api, UPDATED, "stopped")
+        advance(api, "1m")
+        open_page(browser, server.url)
+        wait_for_texts(browser, "#firmware p", ["v2 · Paused: paused before the next node"])
+        api("PATCH", "/apis/kube32.io/v1/firmwarerollouts/v2", {"spec": {"paused": False}})
+        wait_for_texts(browser, "#firmware p", [f"v2 · Blocked: waiting for node {UPDATED} to be Ready"])
+        browser.click("#firmware a")
+        wait_for_text(browser, "#details-body", f"kubernetes.io/hostname={UPDATED}")
 
 
 def test_linux_nodes_have_no_firmware(browser: Browser, tmp_path: Path) -> None:

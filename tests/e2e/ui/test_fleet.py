@@ -59,7 +59,7 @@ def fleet_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
 @pytest.fixture
 def fleet(browser: Browser, fleet_server: Server) -> Browser:
     open_page(browser, fleet_server.url)
-    wait_for_text(browser, "#tiles", "Eviction")
+    wait_for_text(browser, "#node-problems", "Eviction")
     wait_for_text(browser, "#services", "unreachable")
     wait_for_text(browser, "#workloads", "web")
     return browser
@@ -68,7 +68,7 @@ def fleet(browser: Browser, fleet_server: Server) -> Browser:
 def test_tiles_show_whole_names_and_memory_above_the_events(fleet: Browser) -> None:
     names = fleet.texts(".tile h3")
     assert len(names) == 20
-    assert names[0] == "esp32-s3-7", "the failed node comes first"
+    assert names[7] == "esp32-s3-7", "the failed node keeps its place"
     assert LONG_NAME in names
     assert fleet.run("return [...document.querySelectorAll('.tile, h3')].every((e) => e.scrollWidth <= e.clientWidth)")
     assert fleet.text(f"{item('node/esp32-s3-2')} .amount") == "96Ki of 384Ki used"
@@ -90,10 +90,12 @@ def test_marks_show_the_states_of_pods_and_open_them_by_keyboard(fleet: Browser)
 
 def test_node_of_a_script_is_marked_and_shows_its_last_renewal(fleet: Browser) -> None:
     assert fleet.texts(".tile:has(.tag:not([hidden])) h3") == [LONG_NAME]
-    wait_for_texts(fleet, f"{item(f'node/{LONG_NAME}')} .heartbeat li", ["Lease renewed 2s ago"])
+    wait_for_texts(
+        fleet, f"#node-problems > :has([data-ref='node/{LONG_NAME}']) .heartbeat li", ["Lease renewed 2s ago"]
+    )
     fleet.click("#view [value=map]")
     wait_for_text(fleet, "#node-problems", "Eviction of 1 pod in 4m")
-    assert "Lease renewed 2s ago" in fleet.text("#node-problems")
+    fleet.wait("document.querySelector('#map [data-script]')")
     fleet.run("document.querySelector('#map [data-script]').focus()")
     assert fleet.text("#map-caption").endswith("Lease renewed 2s ago")
 

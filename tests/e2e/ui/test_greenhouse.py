@@ -91,9 +91,9 @@ def test_tiles_show_the_type_the_control_plane_and_the_firmware_rollout(greenhou
 
 @pytest.mark.usefixtures("phone")
 def test_phone_shows_problems_and_workloads_before_the_healthy_nodes(greenhouse: Browser) -> None:
-    assert greenhouse.texts("#top-problems [data-state=bad] a") == OFF
+    assert sorted(greenhouse.texts("#node-problems [data-state=bad] a")) == OFF
     top = "return document.querySelector(arguments[0]).getBoundingClientRect().top"
-    tops = [greenhouse.run(top, part) for part in ("#top-problems", "#services", "#workloads", "#tiles", "#manifest")]
+    tops = [greenhouse.run(top, part) for part in ("#node-problems", "#services", "#workloads", "#tiles", "#manifest")]
     assert tops == sorted(tops)
     assert find_violations(greenhouse) == {}
     greenhouse.click("#total-boards")

@@ -7,7 +7,7 @@ import pytest
 from selenium.webdriver import Keys
 
 from kube32_sim.apimachinery.types import JsonObject
-from tests.e2e.ui.helpers import XSS, open_page, wait_for_text, watched_node
+from tests.e2e.ui.helpers import XSS, open_page, sign_in, wait_for_text, watched_node
 from tests.support import objects
 from tests.support.browser import Browser
 from tests.support.fake_api import FakeApi
@@ -102,7 +102,7 @@ def test_page_shows_disconnect_and_reloads_from_new_server(browser: Browser, tmp
         open_page(browser, first.url)
         wait_for_boards(browser, "esp32-node-01")
     browser.wait("document.body?.dataset.connection === 'lost'")
-    browser.wait("document.querySelector('#connection').innerText.startsWith('Disconnected, retrying')")
+    browser.wait("document.querySelector('#connection').innerText.startsWith('Disconnected')")
     assert browser.texts("#boards h3") == ["esp32-node-01"], "the last known state stays visible"
     with running_server(tmp_path / "second", "--port", port, "--nodes", "linux=1"):
         browser.wait("document.body?.dataset.connection === 'live'")
@@ -113,8 +113,8 @@ def test_forbidden_user_is_prompted_for_token(browser: Browser, tmp_path: Path) 
     options = ("--nodes", "1", "--token-file", str(admin_token_file(tmp_path)))
     with running_server(tmp_path, *options, token=ADMIN_TOKEN) as server:
         open_page(browser, server.url, "denied")
-        browser.wait("document.querySelector('#connection').innerText === 'Access denied: nodes, pods, events'")
-        assert 'User "system:anonymous" cannot list resource "nodes"' in browser.text("#access-status")
+        browser.wait("document.querySelector('#connection').innerText === 'Access denied'")
+        assert browser.text("#access-status").startswith("This server needs a token.")
         browser.type("#token", "wrong")
         browser.press(Keys.ENTER)
         browser.wait("document.querySelector('#access-status').innerText.includes('rejected the token')")
@@ -165,6 +165,7 @@ def test_preview_submits_manifest_and_shows_placements(browser: Browser, fake: F
 
 def test_totals_show_placeholders_when_lists_are_forbidden(browser: Browser, fake: FakeApi) -> None:
     fake.list_error = 403, {"kind": "Status", "code": 403, "message": "not for you"}
+    sign_in(browser, fake.url, "weak")
     open_page(browser, fake.url, "denied")
     assert browser.text("#access-status").startswith("not for you\n")
     assert browser.texts(".totals strong") == ["–"] * 4

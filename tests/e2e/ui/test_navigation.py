@@ -29,8 +29,11 @@ def test_back_restores_each_earlier_filter(page: Browser) -> None:
     page.back()
     wait_for_text(page, "#details-title", "linux-0")
     page.back()
-    page.wait("document.querySelector('#details').hidden")
     wait_for_texts(page, "#boards h3", ["linux-0"])
+    page.back()
+    page.wait("document.querySelector('#details').hidden")
+    page.back()
+    wait_for_texts(page, "#shown", ["4 nodes"])
 
 
 def test_namespace_that_does_not_exist_is_named(page: Browser) -> None:

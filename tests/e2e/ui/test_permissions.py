@@ -53,7 +53,8 @@ def grant(api: Http, user: str, rules: list[dict[str, list[str]]]) -> None:
     # kube32 has no users, only ServiceAccounts.
     api.post(f"{CORE}/serviceaccounts", {"metadata": {"name": user}})
     subject = {"kind": "ServiceAccount", "namespace": "default", "name": user}
-    binding = {"roleRef": {"kind": "Role", "name": user}, "subjects": [subject]}
+    role = {"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": user}
+    binding = {"roleRef": role, "subjects": [subject]}
     api.post(f"{RBAC}/rolebindings", {"metadata": {"name": user}, **binding})
 
 
@@ -198,5 +199,5 @@ def test_signed_in_user_learns_that_the_server_has_stopped(browser: Browser, tmp
         sign_in(browser, server.url, ADMIN_TOKEN)
         open_page(browser, server.url)
     wait_for_texts(browser, "#access-status", ["The server does not answer."])
-    assert browser.text("#connection") == "Disconnected, retrying"
+    assert browser.text("#connection") == "Disconnected"
     assert browser.run("const e = document.querySelector('#connection'); return e.scrollWidth <= e.clientWidth")

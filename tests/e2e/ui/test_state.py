@@ -33,8 +33,8 @@ def test_card_that_no_longer_matches_stays_until_the_user_chooses_a_view(browser
     fake.send("nodes", "MODIFIED", watched_node("a", 11))
     wait_for_texts(browser, "#shown", ["1 of 2 nodes"])
     assert browser.texts("#boards h3") == ["a", "b"]
-    browser.click("#total-boards")
-    wait_for_texts(browser, "#boards h3", ["b", "a"])
+    browser.click("#view [value=cards]")
+    wait_for_texts(browser, "#boards h3", ["b"])
 
 
 @pytest.mark.usefixtures("phone")
@@ -43,7 +43,7 @@ def test_failed_node_comes_first_among_the_problems(browser: Browser, fake: Fake
     fake.objects["nodes"] = [watched_node(name, status={"conditions": pressure}) for name in "abcdefg"]
     fake.objects["nodes"].append(watched_node("z", status={"conditions": [{"type": "Ready", "status": "Unknown"}]}))
     open_page(browser, fake.url)
-    assert browser.text("#top-problems a") == "z"
+    assert browser.text("#node-problems a") == "z"
 
 
 def test_older_window_forgets_a_cluster_that_was_replaced_without_downtime(browser: Browser, tmp_path: Path) -> None:

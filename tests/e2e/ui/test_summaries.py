@@ -31,7 +31,7 @@ def test_failing_container_degrades_its_node(modules: Modules, field: str, state
     record = read_record(modules, "Pod", pod("p", status={field: [{"state": state}]}))
     assert record["shown"] == shown
     health = modules("health.js", "nodeHealth", read_record(modules, "Node", watched_node("n")), [record])
-    assert health == {"state": "degraded", "text": "Ready, 1 pod failing", "failing": 1}
+    assert health == {"state": "degraded", "text": "Ready, 1 pod failing", "failing": 1, "isStranding": False}
 
 
 @pytest.mark.parametrize(("reason", "text"), [("NodeStatusNeverUpdated", "Ready"), ("Other", "Ready, DiskPressure")])
