@@ -190,17 +190,23 @@ class Explainer:
             status["notes"].append("the state of the pods requires permission to list pods")
         self._add_forecast(status, user, target.kind, stored.get_object(), pods)
         status["problems"] += objects.describe_conditions(target.kind, stored.get_object())
-        namespace = target.namespace or "default"
-        if self._may_list(user, "events", namespace):
-            # A ReplicaSet records why it cannot create a Deployment's pods. Node Events may lack the node's UID.
-            uids = {item.uid for item in dependents if item.group_resource != PODS}
-            events = [
-                event.get_object()
-                for event in store.list(EVENTS, namespace)
-                if event.get_field_value("involvedObject.uid") in uids or _is_event_about(event, target.kind, stored)
-            ]
-            status["problems"] += objects.describe_events(events)
+        status["problems"] += self._describe_events(user, target, stored, dependents)
         status["hints"] = list(islice(self._iter_hints(status, user, target.kind, stored.get_object(), pods), 1))
+
+    def _describe_events(
+        self, user: User, target: ObjectRef, stored: StoredObject, dependents: Iterable[StoredObject]
+    ) -> list[str]:
+        namespace = target.namespace or "default"
+        if not self._may_list(user, "events", namespace):
+            return []
+        # A ReplicaSet records why it cannot create a Deployment's pods. Node Events may lack the node's UID.
+        uids = {item.uid for item in dependents if item.group_resource != PODS}
+        events = [
+            event.get_object()
+            for event in self._registry.store.list(EVENTS, namespace)
+            if event.get_field_value("involvedObject.uid") in uids or _is_event_about(event, target.kind, stored)
+        ]
+        return objects.describe_events(events)
 
     def _create_hardware_explainer(self, user: User) -> HardwareExplainer | None:
         """Return an explainer for what the user may see, or None if the scheduler reads no hardware."""
