@@ -37,12 +37,14 @@ class Commands:
         context: Keeps a command on its cluster even if another tool later changes the file's current context.
         server: The cluster's URL. Without a `context`, a command sends no credentials to it.
         is_local: The reader is on this machine and may see our paths, such as that of `run.py`.
+        shares_machine: The reader may not see our paths, but has no more programs installed than we do.
     """
 
     kubeconfigs: tuple[str, ...] = ()
     context: str = ""
     server: str = ""
     is_local: bool = True
+    shares_machine: bool = False
 
     def kubectl(self, *arguments: str) -> str:
         """Return a kubectl command. Give it a namespace, because the reader's default one is not known."""
@@ -52,15 +54,21 @@ class Commands:
         files = self.kubeconfigs if self.kubeconfigs or self.context else (os.devnull,)
         words = join_words(["kubectl", *self._list_options(*files), *arguments])
         # A user of run.py may have no other kubectl.
-        return f"{get_program_name()} {words}" if self.is_local and is_started_by_run_py() else words
+        program = self._get_program()
+        return words if program == _PROGRAM else f"{program} {words}"
 
     def kube32_sim(self, *arguments: str) -> str:
         """Return one of our own commands."""
-        program = get_program_name() if self.is_local else _PROGRAM
+        program = self._get_program()
         # Our --kubeconfig takes only one file, and cannot be combined with --server.
         if len(self.kubeconfigs) > 1 or (self.kubeconfigs and self.server):
             return self._set_variable(f"{program} {join_words([*arguments, *self._list_options()])}")
         return f"{program} {join_words([*arguments, *self._list_options(*self.kubeconfigs)])}"
+
+    def _get_program(self) -> str:
+        if self.is_local:
+            return get_program_name()
+        return "python3 run.py" if self.shares_machine and is_started_by_run_py() else _PROGRAM
 
     def _list_options(self, kubeconfig: str = "") -> list[str]:
         options = {"--kubeconfig": kubeconfig, "--context": self.context, "--server": self.server}

@@ -39,7 +39,7 @@ class ClusterAddress:
             return Commands(server=url, is_local=is_local)
         if is_local and has_owner_token and self.kubeconfig is not None:
             return Commands(kubeconfigs=(str(self.kubeconfig),), context=CONTEXT_NAME)
-        return Commands(context=CONTEXT_NAME, server=url, is_local=False)
+        return Commands(context=CONTEXT_NAME, server=url, is_local=False, shares_machine=is_local)
 
     def _is_this_machine(self, host: str) -> bool:
         return is_loopback(host) or host == parse_host(self.access.server.partition("://")[2])

@@ -32,7 +32,16 @@ def test_owner_on_this_machine_gets_the_kubeconfig() -> None:
 )
 def test_other_reader_gets_the_address_that_they_have_used(peer: str, host: str, token: str) -> None:
     commands = WITH_TLS.build_commands(build_request(peer, host, token))
-    assert commands == Commands(context="kube32-sim", server=f"https://{host}", is_local=False)
+    shares_machine = token == "other"
+    assert commands == Commands(
+        context="kube32-sim", server=f"https://{host}", is_local=False, shares_machine=shares_machine
+    )
+
+
+def test_another_user_of_this_machine_is_advised_run_py_without_its_path(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("KUBE32_SIM_PROGRAM", "python3 /home/owner/clone/run.py")
+    commands = WITH_TLS.build_commands(build_request("127.0.0.1", "localhost:6443", "other"))
+    assert commands.kube32_sim("why").startswith("python3 run.py why ")
 
 
 def test_invalid_host_header_is_not_repeated() -> None:
