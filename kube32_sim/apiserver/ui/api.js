@@ -14,7 +14,7 @@
 const TOKEN_KEY = "kube32-sim-token";
 const PROBE_TIMEOUT_MS = 3000;
 const BASE = new URL("..", document.baseURI);
-const NO_ANSWER = `The server at ${BASE.host} does not answer. Check that kube32-sim serve is running, and that you can reach it.`;
+const NO_ANSWER = `The server at ${BASE.host} does not answer. Check that the simulator is running, and that you can reach it.`;
 const REJECTED = "The server rejected the token. Sign in with the one that is in your kubeconfig now.";
 const WARNING = /299 - "((?:[^"\\]|\\.)*)"/g; // `Headers` joins the warnings of a response with commas.
 const ANONYMOUS = "The server requires a token. Sign in at the top of the page.";

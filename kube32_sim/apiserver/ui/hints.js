@@ -1,4 +1,4 @@
-// The server's hints about pending pods, such as a request that exceeds every board.
+// The server's hints about pending pods, such as a request that exceeds every board, or else their first problem.
 
 /** @import { Api } from "./api.js" */
 /** @import { PodRecord } from "./objects.js" */
@@ -21,11 +21,11 @@ export class Hints {
   }
 
   /**
-   * Choose the pending pods to ask about: those with the largest memory requests, and one for each distinct request.
+   * Choose the pending pods to ask about: those with the largest memory requests, and one for each request and message.
    * @param {PodRecord[]} pending
    */
   update(pending) {
-    const byRequest = Map.groupBy(pending.filter((pod) => pod.unschedulable), (pod) => pod.request.join());
+    const byRequest = Map.groupBy(pending.filter((pod) => pod.unschedulable), (pod) => `${pod.request} ${pod.message}`);
     this.pods = [...byRequest.values()].map(([pod]) => pod).toSorted((a, b) => b.request[0] - a.request[0]).slice(0, MAX_EXPLAINED);
     const signature = JSON.stringify(this.pods.map((pod) => [pod.key, pod.message]));
     if (signature !== this.signature) this.poller.invalidate();
@@ -37,8 +37,8 @@ export class Hints {
     const texts = [];
     for (const pod of this.pods) {
       try {
-        const { hints = [] } = await explain(this.api, pod, signal);
-        texts.push(...hints.map((hint) => `${displayName(pod)}: ${hint}`));
+        const { hints = [], problems = [] } = await explain(this.api, pod, signal);
+        texts.push(...[...hints, ...problems].slice(0, 1).map((text) => `${displayName(pod)}: ${text}`));
       } catch (error) {
         // If the pod is gone, or the user may not create Explanations, there is nothing to add.
         if (!isRefusal(error)) throw error;

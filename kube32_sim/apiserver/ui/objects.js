@@ -132,7 +132,8 @@ function waitingText(spec, scheduled, status) {
     return `Blocked by scheduling gates: ${spec.schedulingGates.map((gate) => gate.name).join(", ")}`;
   }
   const scheduler = spec.schedulerName ?? "default-scheduler";
-  if (scheduled?.message) return scheduled.message;
+  // kube-scheduler appends an internal error to the message of a pod that fails before any node is tried.
+  if (scheduled?.message) return scheduled.message.replace(/\. not found$/, ".");
   if (status.message) return status.message;
   return scheduler === "default-scheduler" ? "Waiting to be scheduled" : `Waiting for scheduler ${scheduler}`;
 }

@@ -3,6 +3,7 @@
 import json
 from collections.abc import Iterator
 from contextlib import closing
+from pathlib import Path
 
 import pytest
 
@@ -17,7 +18,7 @@ from tests.e2e.ui.helpers import (
     wait_for_texts,
 )
 from tests.support.browser import Browser
-from tests.support.objects import container, pod, with_kind, workload
+from tests.support.objects import claim_manifest, container, pod, with_kind, workload
 from tests.support.servers import Server, running_server
 
 CRON_JOBS = "/apis/batch/v1/namespaces/default/cronjobs"
@@ -67,6 +68,17 @@ def test_cron_job_opens_on_its_latest_run(browser: Browser, server: Server, widt
 def test_claim_is_named_with_its_phase_and_its_board(browser: Browser, server: Server, ref: str) -> None:
     open_page(browser, server.url, query=f"selected={ref}")
     wait_for_texts(browser, ".claims li", ["data-db-0: Bound, 64Ki, on generic-0"])
+
+
+def test_pending_panel_names_the_missing_storage_class(browser: Browser, tmp_path: Path) -> None:
+    with running_server(tmp_path, "--profile=kubernetes", "--clock=virtual") as server, closing(server.http()) as api:
+        api.post("/api/v1/namespaces/default/persistentvolumeclaims", claim_manifest("data", storageClassName="fast"))
+        volume = {"name": "data", "persistentVolumeClaim": {"claimName": "data"}}
+        api.post("/api/v1/namespaces/default/pods", pod("db", spec={"volumes": [volume]}))
+        advance(api, "5s")
+        open_page(browser, server.url)
+        wait_for_text(browser, "#hints", 'storageclass.storage.k8s.io "fast" not found')
+        assert browser.text("#waiting p").endswith("unbound immediate PersistentVolumeClaims.")
 
 
 def test_yes_with_warnings_does_not_look_clean(browser: Browser, server: Server) -> None:
