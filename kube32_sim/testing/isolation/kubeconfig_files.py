@@ -31,18 +31,21 @@ class KubeDirectory:
     """A directory such as `~/.kube`, with two levels of its folders, except for kubectl's caches.
 
     Each new connection lists the files again. A folder may hold thousands that have nothing to do with clusters, such
-    as a Git checkout, so those that it has when this object is created are left out.
+    as a Git checkout, so those that it has at the first listing are left out.
     """
 
     def __init__(self, path: str) -> None:
         self._path = path
         self._unrelated_names: dict[str, set[str]] = {}  # by folder
-        for folder, name in list(self._walk(path, _FOLDER_LEVELS)):
-            if folder != path and _is_unrelated(join(folder, name)):
-                self._unrelated_names.setdefault(folder, set()).add(name)
+        self._has_listed = False
 
     def list_files(self) -> list[str]:
         """Return the paths that may be kubeconfigs."""
+        if not self._has_listed:  # A run without isolation never gets here, and so opens none of the user's files.
+            self._has_listed = True
+            for folder, name in list(self._walk(self._path, _FOLDER_LEVELS)):
+                if folder != self._path and _is_unrelated(join(folder, name)):
+                    self._unrelated_names.setdefault(folder, set()).add(name)
         return [join(folder, name) for folder, name in self._walk(self._path, _FOLDER_LEVELS)]
 
     def _walk(self, folder: str, levels: int) -> Iterator[tuple[str, str]]:
