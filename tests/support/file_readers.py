@@ -21,6 +21,7 @@ from kube32_sim.client.manifests import load_objects, read_manifests
 from kube32_sim.cluster.behavior_file import read_behavior_file
 from kube32_sim.cluster.fault_file import load_faults
 from kube32_sim.cluster.fleet_file import read_fleet
+from kube32_sim.cluster.snapshot_file import read_snapshot_file
 from kube32_sim.features.preview.source.reading import read_file
 from kube32_sim.features.snapshot.reader import read_snapshot
 from kube32_sim.kubelet.node_types import load_node_types
@@ -107,6 +108,9 @@ def read_snapshot_objects(path: Path) -> object:
 READERS = {
     "preview --filename": Reader("yaml", CONFIG_MAP, lambda path: [each.obj for each in read_manifests([str(path)])]),
     "preview --nodes": Reader("yaml", NODE, lambda path: read_file(str(path)).nodes),
+    "serve --snapshot": Reader(
+        "yaml", NODE, lambda path: [each.obj for each in read_snapshot_file(str(path)).contents.parse_manifests()]
+    ),
     "preview --operations": Reader("json", '[\n["add_node", "zürich"]\n]\n', lambda path: read_operations(str(path))),
     "faults set file": Reader("yaml", SCENARIO, lambda path: _load_scenario(str(path))),
     "snapshot load files": Reader("json", SNAPSHOT, read_snapshot_objects),

@@ -30,6 +30,8 @@ def fail_requests(monkeypatch):
             result = await original(self, method, path, *args, **options)
             if path == "/apis" and not is_simulator:
                 result["groups"] = [group for group in result["groups"] if group["name"] != "sim.kube32.io"]
+            if path == "/apis/apps/v1" and not is_simulator:  # They would show that the board runs release 0.2.
+                result["resources"] = [each for each in result["resources"] if "statefulsets" not in each["name"]]
             if path == "/version" and not is_simulator:
                 result["gitVersion"] = "v1.33.0-kube32"
             return result

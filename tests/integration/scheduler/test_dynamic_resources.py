@@ -158,7 +158,7 @@ def test_why_explains_missing_claim(cluster: Kube32) -> None:
 def test_why_compares_an_unallocated_claim_with_the_devices(cluster: Kube32) -> None:
     cluster.apply([build_slice(1), build("ResourceClaim", "gpu", devices=exactly(count=2))])
     start_pod(cluster, "p")
-    assert BlockingClient(cluster).create(EXPLANATIONS, "", {"spec": {"pod": {"name": "p"}}})["status"]["notes"] == [
+    assert BlockingClient(cluster).create(EXPLANATIONS, "", {"spec": {"pod": {"name": "p"}}})["status"]["problems"] == [
         "ResourceClaim gpu needs 2 devices of class gpu",
         "the ResourceSlices list 1 device of all classes, and claims hold 0",
     ]

@@ -103,7 +103,7 @@ async def test_why_names_the_volume_step_that_a_pod_waits_for(sim):
     assert (await explain("a")).keys().isdisjoint({"notes", "problems"})
     assert "Multi-Attach error" in (await explain("b"))["problems"][0]
     assert (await explain("c"))["nodes"][0]["reason"].endswith("PersistentVolumeClaims to be bound: unbound")
-    assert "--storage-provisioner disk.example.com" in (await explain("c"))["notes"][0]
+    assert "--storage-provisioner disk.example.com" in (await explain("c"))["problems"][0]
 
 
 async def test_pod_that_bypasses_the_scheduler_cannot_mount_the_volume_of_another_node(sim):

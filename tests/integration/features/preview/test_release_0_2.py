@@ -90,7 +90,9 @@ def test_release_of_a_file_is_that_of_its_control_plane_or_oldest_board(passing_
     ],
 )
 def test_file_of_a_newer_release_gets_a_warning(passing_preview, nodes, used):
-    assert f"does not know (0.3.0), so it uses the rules of {used}; " in passing_preview(nodes, [workload()])
+    output = passing_preview(nodes, [workload()])
+    assert f"does not know (0.3.0), so it uses the rules of {used}" in output
+    assert ("pass --firmware 0.2" in output) == (used != "0.2")
 
 
 def test_workers_that_are_newer_than_their_control_plane_get_no_warning(passing_preview):
