@@ -11,6 +11,17 @@ from tests.support.documents import Page, blocks, find_missing_lines, run, user_
 
 pytestmark = pytest.mark.slow
 
+PROBE = """
+import pytest
+from kubernetes import client, config
+
+def test_probe():
+    try:
+        config.load_kube_config()
+        client.CoreV1Api().list_node()
+    except Exception:
+        pytest.skip("no cluster")
+"""
 MISTAKES = """
 import asyncio
 import urllib.request
@@ -107,6 +118,7 @@ def test_quoted_messages_are_real(tmp_path: Path) -> None:
     environment.pop("KUBERNETES_SERVICE_HOST", None)
     (tmp_path / "test_mistakes.py").write_text(MISTAKES, encoding="utf-8")
     (tmp_path / "test_fixture.py").write_text("def test_fixture(kube32): ...", encoding="utf-8")
+    (tmp_path / "test_probe.py").write_text(PROBE, encoding="utf-8")
     failing_pytest = "cd; ! python -m pytest --tb=short --basetemp=temp"
 
     output = run(f"{failing_pytest} test_fixture.py", environment)
@@ -115,6 +127,8 @@ def test_quoted_messages_are_real(tmp_path: Path) -> None:
         output += run(f"! python3 run.py serve --port {listener.getsockname()[1]}", environment)
     with Cluster(nodes=0) as first:
         output += run(f"! python3 run.py serve --port 0 --kubeconfig {shlex.quote(str(first.kubeconfig))}", environment)
+        with_cluster = environment | {"KUBECONFIG": str(first.kubeconfig)}
+        output += run(f"{failing_pytest} -p kube32_sim.testing.plugin test_probe.py", with_cluster)
 
     quotes = "".join(blocks(Page("docs/troubleshooting.md").text, "text"))
     assert find_missing_lines(quotes, output) == [], output
