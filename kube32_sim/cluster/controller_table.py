@@ -4,6 +4,7 @@ A factory imports its controller when it is called, because a cluster runs only 
 needs most of those that have triggers.
 """
 
+from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 
@@ -61,19 +62,31 @@ from kube32_sim.cluster.controller_descriptor import (
 )
 from kube32_sim.features.strict.served import get_served_api
 from kube32_sim.kubelet.runtime.usage import create_usage_reader, is_reporting_usage
-from kube32_sim.options import Traits, get_firmware
+from kube32_sim.options import Capability, Traits, get_firmware
 from kube32_sim.storage.interface import Store
 
 ATTACHABLE_SOURCES = tuple(f'"{source}":'.encode() for source in ("csi", *MIGRATED_SOURCES))
 EVENT_TTL_INTERVAL = 60.0  # seconds between checks for expired events
 
 
-def _is_kube32(traits: Traits) -> bool:
-    return traits.has_firmware
+def _has(capability: Capability) -> Callable[[Traits], bool]:
+    return lambda traits: capability in traits.capabilities
 
 
-def _is_kubernetes(traits: Traits) -> bool:
-    return not traits.has_firmware
+def _has_kube32_node_lifecycle(traits: Traits) -> bool:
+    return not traits.has_upstream_node_lifecycle
+
+
+def _has_upstream_node_lifecycle(traits: Traits) -> bool:
+    return traits.has_upstream_node_lifecycle
+
+
+def _computes_endpoints(traits: Traits) -> bool:
+    return traits.computes_endpoints
+
+
+def _stores_endpoints(traits: Traits) -> bool:
+    return not traits.computes_endpoints
 
 
 def _has_kube32_workloads(traits: Traits) -> bool:
@@ -157,7 +170,7 @@ def _create_firmware_rollout(context: ControllerContext) -> Controller:
 def _create_garbage_collector(context: ControllerContext) -> Controller:
     options = context.options
     served = get_served_api(get_firmware(options.firmware))
-    has_second_owners = options.traits.workloads.adds_deployment_as_owner
+    has_second_owners = options.traits.workloads.deployments_own_pods
 
     def follows_owner(dependent: GroupResource, reference: JsonObject) -> bool:
         if options.strict:
@@ -167,6 +180,11 @@ def _create_garbage_collector(context: ControllerContext) -> Controller:
         return not (has_second_owners and is_second_owner)
 
     return GarbageCollector(context.store, context.table, context.computed_resources, follows_owner=follows_owner)
+
+
+def _create_namespace(context: ControllerContext) -> Controller:
+    pods_first = context.options.traits.deletes_pods_first
+    return NamespaceController(context.store, context.table, context.computed_resources, pods_first=pods_first)
 
 
 def _create_ingress(context: ControllerContext) -> Controller:
@@ -482,7 +500,7 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="node-lifecycle",
         create=_create_kube32_node_lifecycle,
-        is_present=_is_kube32,
+        is_present=_has_kube32_node_lifecycle,
         aliases=("node-lifecycle-controller", "nodelifecycle"),
         service_account="node-controller",
         interval=lambda context: context.node_timeouts.interval,
@@ -490,42 +508,42 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="endpoints",
         create=None,  # the registry computes them when they are read, even if this row is disabled
-        is_present=_is_kube32,
+        is_present=_computes_endpoints,
         aliases=("endpoints-controller", "endpoint"),
     ),
     # kube32's own kinds, and its Ingresses
     ControllerDescriptor(
         name="checkpoint",
         create=_create_checkpoint,
-        is_present=_is_kube32,
+        is_present=_has(Capability.KUBE32_GROUP),
         triggers={(KUBE32_GROUP, "checkpoints"): ()},
         enabled=Enabled.WITH_ANY_OTHER,
     ),
     ControllerDescriptor(
         name="device",
         create=_create_device,
-        is_present=_is_kube32,
+        is_present=_has(Capability.KUBE32_GROUP),
         triggers={(KUBE32_GROUP, "devices"): ()},
         enabled=Enabled.WITH_ANY_OTHER,
     ),
     ControllerDescriptor(
         name="device-discovery",
         create=_create_device_discovery,
-        is_present=_is_kube32,
+        is_present=_has(Capability.KUBE32_GROUP),
         triggers={NODES: (I2C_LABEL_PREFIX.encode(), I2C_DEVICES.encode()), (KUBE32_GROUP, "devices"): ()},
         enabled=Enabled.WITH_ANY_OTHER,
     ),
     ControllerDescriptor(
         name="firmware-rollout",
         create=_create_firmware_rollout,
-        is_present=_is_kube32,
+        is_present=_has(Capability.KUBE32_GROUP),
         triggers={(KUBE32_GROUP, "firmwarerollouts"): ()},
         enabled=Enabled.WITH_ANY_OTHER,
     ),
     ControllerDescriptor(
         name="ingress",
         create=_create_ingress,
-        is_present=_is_kube32,
+        is_present=_has(Capability.INGRESSES),
         triggers={INGRESSES: ()},
         enabled=Enabled.WITH_ANY_OTHER,
     ),
@@ -547,7 +565,7 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="replicationcontroller",
         create=_create_replication_manager,
-        is_present=_is_kubernetes,
+        is_present=_has(Capability.REPLICATION_CONTROLLERS),
         aliases=("replicationcontroller-controller",),
         service_account="replication-controller",
         triggers={REPLICATION_CONTROLLERS: ()},
@@ -604,7 +622,7 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="node-lifecycle",
         create=_create_node_monitor,
-        is_present=_is_kubernetes,
+        is_present=_has_upstream_node_lifecycle,
         aliases=("node-lifecycle-controller", "nodelifecycle"),
         service_account="node-controller",
         interval=lambda context: context.node_timeouts.interval,
@@ -612,7 +630,7 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="node-taint",
         create=_create_node_taint,
-        is_present=_is_kubernetes,
+        is_present=_has_upstream_node_lifecycle,
         service_account="node-controller",
         enabled="node-lifecycle",
     ),
@@ -626,7 +644,7 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="ttl",
         create=_create_node_ttl,
-        is_present=_is_kubernetes,
+        is_present=_has(Capability.NODE_TTL),
         aliases=("ttl-controller",),
         service_account="ttl-controller",
         triggers={NODES: _needs_node_ttl},
@@ -635,7 +653,7 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="service-cidr",
         create=_create_service_cidr,
-        is_present=_is_kubernetes,
+        is_present=_has(Capability.SERVICE_CIDRS),
         aliases=("service-cidr-controller",),
         service_account="service-cidrs-controller",
         triggers={SERVICE_CIDRS: _needs_service_cidr},
@@ -643,7 +661,7 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="endpoints",
         create=_create_endpoints,
-        is_present=_is_kubernetes,
+        is_present=_stores_endpoints,
         aliases=("endpoints-controller", "endpoint"),
         service_account="endpoint-controller",
         triggers={SERVICES: ()},
@@ -651,7 +669,7 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="endpointslice",
         create=_create_endpoints,
-        is_present=_is_kubernetes,
+        is_present=_stores_endpoints,
         aliases=("endpointslice-controller",),
         service_account="endpointslice-controller",
         triggers={SERVICES: ()},
@@ -659,7 +677,7 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="endpointslice-mirroring",
         create=_create_endpoints,
-        is_present=_is_kubernetes,
+        is_present=_stores_endpoints,
         aliases=("endpointslice-mirroring-controller", "endpointslicemirroring"),
         service_account="endpointslicemirroring-controller",
         triggers={SERVICES: ()},
@@ -667,7 +685,7 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="service-lb",
         create=_create_load_balancer,
-        is_present=_is_kubernetes,
+        is_present=_has(Capability.LOAD_BALANCERS),
         aliases=("service-lb-controller", "service"),
         service_account="service-controller",
         triggers={SERVICES: (b'"LoadBalancer"',)},
@@ -676,7 +694,7 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="persistentvolume-binder",
         create=_create_persistent_volume_binder,
-        is_present=_is_kubernetes,
+        is_present=_has(Capability.PERSISTENT_VOLUMES),
         aliases=("persistentvolume-binder-controller",),
         service_account="persistent-volume-binder",
         triggers={VOLUMES: (), CLAIMS: ()},
@@ -684,7 +702,7 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="attachdetach",
         create=_create_attach_detach,
-        is_present=_is_kubernetes,
+        is_present=_has(Capability.PERSISTENT_VOLUMES),
         aliases=("persistentvolume-attach-detach-controller",),
         service_account="attachdetach-controller",
         triggers={VOLUMES: ATTACHABLE_SOURCES, VOLUME_ATTACHMENTS: ()},
@@ -692,14 +710,14 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="csi-attacher",
         create=_create_csi_attacher,
-        is_present=_is_kubernetes,
+        is_present=_has(Capability.PERSISTENT_VOLUMES),
         triggers={VOLUME_ATTACHMENTS: ()},
         enabled="attachdetach",
     ),
     ControllerDescriptor(
         name="persistentvolume-expander",
         create=_create_volume_expander,
-        is_present=_is_kubernetes,
+        is_present=_has(Capability.PERSISTENT_VOLUMES),
         aliases=("persistentvolume-expander-controller",),
         service_account="expand-controller",
         triggers={STORAGE_CLASSES: (b'"allowVolumeExpansion":true',)},
@@ -707,14 +725,14 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="csi-resizer",
         create=_create_csi_resizer,
-        is_present=_is_kubernetes,
+        is_present=_has(Capability.PERSISTENT_VOLUMES),
         triggers={STORAGE_CLASSES: (b'"allowVolumeExpansion":true',)},
         enabled="persistentvolume-expander",
     ),
     ControllerDescriptor(
         name="ephemeral-volume",
         create=_create_ephemeral_volume,
-        is_present=_is_kubernetes,
+        is_present=_has(Capability.PERSISTENT_VOLUMES),
         aliases=("ephemeral-volume-controller",),
         service_account="ephemeral-volume-controller",
         triggers={PODS: (b'"ephemeral":',)},
@@ -747,7 +765,7 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="csrapproving",
         create=_create_csr_approver,
-        is_present=_is_kubernetes,
+        is_present=_has(Capability.CERTIFICATES),
         aliases=("certificatesigningrequest-approving-controller",),
         service_account="certificate-controller",
         triggers={SIGNING_REQUESTS: ()},
@@ -755,7 +773,7 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="csrsigning",
         create=_create_csr_signer,
-        is_present=_is_kubernetes,
+        is_present=_has(Capability.CERTIFICATES),
         aliases=("certificatesigningrequest-signing-controller",),
         service_account="certificate-controller",
         triggers={SIGNING_REQUESTS: ()},
@@ -763,7 +781,7 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="csrcleaner",
         create=_create_csr_cleaner,
-        is_present=_is_kubernetes,
+        is_present=_has(Capability.CERTIFICATES),
         aliases=("certificatesigningrequest-cleaner-controller",),
         service_account="certificate-controller",
         triggers={SIGNING_REQUESTS: ()},
@@ -780,14 +798,14 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="root-ca-cert-publisher",
         create=_create_root_ca_publisher,
-        is_present=_is_kubernetes,
+        is_present=_has(Capability.POD_CREDENTIALS),
         aliases=("root-ca-certificate-publisher-controller",),
         service_account="root-ca-cert-publisher",
     ),
     ControllerDescriptor(
         name="assumed-secrets",
         create=_create_assumed_secrets,
-        is_present=_is_kubernetes,
+        is_present=_has(Capability.POD_CREDENTIALS),
         service_account="service-account-controller",
         triggers={
             ROLES: (b'"secrets"', b'"*"'),
@@ -798,7 +816,7 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="metrics-apiservice",
         create=_create_metrics_api_service,
-        is_present=_is_kubernetes,
+        is_present=_has(Capability.METRICS_API_SERVICE),
         service_account="horizontal-pod-autoscaler",
         triggers={API_SERVICES: (b'"metrics.k8s.io"',)},
         enabled="horizontalpodautoscaling",
@@ -820,7 +838,7 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="legacy-service-account-token-cleaner",
         create=_create_legacy_token_cleaner,
-        is_present=_is_kubernetes,
+        is_present=_has(Capability.POD_CREDENTIALS),
         aliases=("legacy-serviceaccount-token-cleaner-controller",),
         service_account="legacy-service-account-token-cleaner",
         triggers={SERVICE_ACCOUNTS: (b'"secrets":',)},
@@ -834,17 +852,7 @@ CONTROLLERS = (
     ),
     ControllerDescriptor(
         name="namespace",
-        create=lambda context: NamespaceController(context.store, context.table, context.computed_resources),
-        is_present=_is_kube32,
-        aliases=("namespace-controller",),
-        service_account="namespace-controller",
-    ),
-    ControllerDescriptor(
-        name="namespace",
-        create=lambda context: NamespaceController(
-            context.store, context.table, context.computed_resources, pods_first=True
-        ),
-        is_present=_is_kubernetes,
+        create=_create_namespace,
         aliases=("namespace-controller",),
         service_account="namespace-controller",
     ),

@@ -144,13 +144,13 @@ def _list_middleware(profile: Profile, api: InProcessApi, faults: FaultMiddlewar
         rules = build_warning_rules(profile, api.scheduler)
         middleware.append(partial(wrap_with_warnings, api.registry.blobs, rules))
         middleware.append(partial(wrap_with_read_warning, get_served_api(profile.firmware)))
-        if not board_api.checks_versions:
+        if not board_api.checks_updates:
             middleware.append(wrap_with_lock_warning)
-        if not board_api.reads_eviction_options:
+        if not board_api.checks_evictions:
             middleware.append(wrap_with_dry_run_warning)
     if profile.api.strict:
         middleware.append(wrap_with_stream_warning)
-        if not board_api.completes_updates:
+        if not board_api.checks_updates:
             middleware.append(wrap_with_put_warning)
     return middleware
 

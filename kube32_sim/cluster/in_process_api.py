@@ -22,7 +22,7 @@ from kube32_sim.cluster.controller_manager import create_recorder
 from kube32_sim.cluster.initial_state import InitialState
 from kube32_sim.cluster.profile import Profile
 from kube32_sim.cluster.registry_factory import build_registry
-from kube32_sim.options import ServeOptions
+from kube32_sim.options import Capability, ServeOptions
 from kube32_sim.storage.watch import WatchBroadcaster
 
 
@@ -51,11 +51,11 @@ def build_in_process_api(
 ) -> InProcessApi:
     """Build the API of a cluster or of a preview's copy. See `build_registry` for the keyword arguments."""
     store = state.store
-    if not profile.api.kube32_group:
+    if Capability.KUBE32_GROUP not in profile.traits.capabilities:
         remove_kube32_types(state.table)
     if profile.api.lenient:
         enable_leniency(state.table, strict=profile.api.strict)
-    if profile.api.kube32_group and profile.firmware.api.has_canaries:
+    if Capability.KUBE32_GROUP in profile.traits.capabilities and profile.firmware.api.has_canaries:
         enable_canaries(state.table)
     broadcaster = WatchBroadcaster(store, state.clock)
     http_broadcaster = broadcaster

@@ -36,7 +36,6 @@ class ApiRules:
     Attributes:
         lenient: Accept requests that kube32's kubelet and client send but that Kubernetes would reject.
         board_annotations: Validate the annotations that assign GPIO pins to hardware buses or hold a Wasm module.
-        kube32_group: Serve `kube32.io`, store inline modules by digest, and move evicted Wasm pods.
         quota_in_admission: Admission reads and increases the usage in a ResourceQuota's status.
         cascade_by_default: A deletion without a propagation policy deletes the dependents of every kind, even a Job.
         extra_namespaces: Initial namespaces in addition to upstream's.
@@ -44,7 +43,6 @@ class ApiRules:
         strict: Serve only kube32's API, with a board's limits and no Service addresses.
         skip_simulated_webhooks: Skip an admission webhook, with a warning, if its backends are ready simulated pods.
         system_config_maps: Publish kube-apiserver's ConfigMaps in kube-system.
-        token_volumes: ServiceAccount admission adds the token volume to pods.
         plain_errors: Errors that arise outside a request's handler, such as the 429 of an overload, are plain text.
         etcd_history: The reads that Kubernetes answers from etcd's history expire even if their resource is unchanged.
     """
@@ -58,8 +56,6 @@ class ApiRules:
     strict: bool = False
     skip_simulated_webhooks: bool = False
     system_config_maps: bool = False
-    token_volumes: bool = False
-    kube32_group: bool = False
     plain_errors: bool = False
     etcd_history: bool = False
 
@@ -107,7 +103,6 @@ KUBE32 = Profile(
         quota_in_admission=False,
         lenient=True,
         board_annotations=True,
-        kube32_group=True,
     ),
     scheduler="kube32",
     admission_plugins=frozenset(DEFAULT_PLUGINS) - {"TaintNodesByCondition"},
@@ -120,7 +115,6 @@ KUBERNETES = Profile(
     api=ApiRules(
         skip_simulated_webhooks=True,
         system_config_maps=True,
-        token_volumes=True,
         plain_errors=True,
         etcd_history=True,
         quota_in_admission=True,

@@ -52,7 +52,7 @@ from kube32_sim.features.strict.verbatim_writes import VerbatimWriteHook
 from kube32_sim.kubelet.runtime.behaviors import BehaviorSet
 from kube32_sim.kubelet.runtime.sources import may_exit_by_itself
 from kube32_sim.kubelet.runtime.usage import simulate_usage
-from kube32_sim.options import ServeOptions, parse_webhook_routes
+from kube32_sim.options import Capability, ServeOptions, parse_webhook_routes
 from kube32_sim.options.admission import UNSIMULATED_PLUGINS
 from kube32_sim.options.releases import USE_RELEASE_0_2
 from kube32_sim.storage.interface import Store
@@ -150,10 +150,10 @@ def _select_write_rules(profile: Profile, *, has_scheduler: bool, binds_on_creat
         cascade_by_default=profile.api.cascade_by_default,
         drops_misplaced_status=profile.firmware.api.guards_kubelet_requests,
         force_status_writes=binds_on_creation,
-        ignores_repeated_deletions=profile.firmware.api.ignores_repeated_deletions,
+        ignores_repeated_deletions=profile.firmware.api.defers_deletions,
         keeps_zero_scale=profile.api.lenient and profile.traits.has_upstream_workloads,
-        moves_evicted_pods=profile.api.kube32_group and has_scheduler,
-        replaces_node_leases=not profile.firmware.api.checks_versions,
+        moves_evicted_pods=Capability.KUBE32_GROUP in profile.traits.capabilities and has_scheduler,
+        replaces_node_leases=not profile.firmware.api.checks_updates,
         requeues_victims=profile.scheduler == "kestrel",
     )
     board_api = profile.firmware.api
@@ -164,8 +164,8 @@ def _select_write_rules(profile: Profile, *, has_scheduler: bool, binds_on_creat
     if not profile.api.strict:
         return rules
     return rules._replace(
-        ignores_stale_versions=not board_api.checks_versions,
-        without_finalizers=() if board_api.honors_finalizers else served,
+        ignores_stale_versions=not board_api.checks_updates,
+        without_finalizers=() if board_api.defers_deletions else served,
         without_propagation=served - {REPLICA_SETS},
         manages_from_first_apply=board_api.has_server_side_apply,
     )
@@ -259,12 +259,12 @@ def _build_firmware_hooks(profile: Profile, store: Store) -> list[KindHook]:
         hooks += (OwnedReplicaSetHook(), RefusedFieldHook(profile.firmware))
     if profile.firmware.scheduling.binds_local_claims:
         hooks.append(HardwareReportHook())
-    if not board_api.has_canaries:
-        hooks.append(CanaryWarningHook())
-    if board_api.refuses_second_rollout:
+    if board_api.has_canaries:
         hooks.append(SecondRolloutHook(store))
-    elif not profile.api.strict:
-        hooks.append(RolloutWarningHook(store))
+    else:
+        hooks.append(CanaryWarningHook())
+        if not profile.api.strict:
+            hooks.append(RolloutWarningHook(store))
     if board_api.guards_kubelet_requests:
         hooks.append(KubeletGuardHook())
     return hooks
@@ -301,7 +301,7 @@ def build_admission_config(options: ServeOptions) -> AdmissionConfig:
         require_default_account=(
             "ServiceAccount" in options.enabled_plugins and "serviceaccount" not in profile.controllers
         ),
-        token_volumes=profile.api.token_volumes,
+        token_volumes=Capability.POD_CREDENTIALS in profile.traits.capabilities,
         unreconciled_warnings=profile.has_controllers,
         release_remedy=None if profile.traits.has_upstream_workloads else USE_RELEASE_0_2,
         controllers=frozenset(profile.controllers),

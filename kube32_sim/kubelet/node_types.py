@@ -82,7 +82,7 @@ class NodeType:
     def reports_peripherals(self) -> bool:
         """Whether the Node lists its free pins and its wiring. An imported board does so only if its export did."""
         is_simulated_board = self.chip is not None and self.is_fully_specified
-        return self.imported_inventory is not None or (is_simulated_board and self.firmware.board.reports_peripherals)
+        return self.imported_inventory is not None or (is_simulated_board and self.firmware.board.reports_hardware)
 
     @property
     def inventory(self) -> Inventory | None:
@@ -136,7 +136,7 @@ class BoardType(NodeType):
     def compute_capacity(self) -> dict[str, int]:
         limit = {"pods": self.firmware.max_pods} if self.firmware.max_pods else {}
         capacity = {"cpu": self.cores, "memory": self.memory, **limit, **self.chip.get_extended_resources()}
-        if self.firmware.board.reports_peripherals:
+        if self.firmware.board.reports_hardware:
             listed = self.chip.reported_inventory.count_units()
             capacity |= {resource: count for resource, count in listed.items() if resource in capacity}
             # Any number of pods can share a device, so its amount is the number of pods.

@@ -33,7 +33,7 @@ from kube32_sim.options.nodes import (
 from kube32_sim.options.parsers import StoreConfig, WebhookRoutes, parse_store_url, parse_webhook_routes
 from kube32_sim.options.profiles import SCHEDULER_PROFILES
 from kube32_sim.options.serve import KUBECONFIG, SERVE_OPTIONS, OptionKeywords, ServeOptions
-from kube32_sim.options.traits import KUBE32_TRAITS, KUBERNETES_TRAITS, Traits
+from kube32_sim.options.traits import KUBE32_TRAITS, KUBERNETES_TRAITS, Capability, Traits
 from kube32_sim.options.workloads import UPSTREAM_WORKLOADS, WorkloadRules
 
 __all__ = [
@@ -59,6 +59,7 @@ __all__ = [
     "SCHEDULER_PROFILES",
     "SERVE_OPTIONS",
     "UPSTREAM_WORKLOADS",
+    "Capability",
     "CommandError",
     "EtcdTlsOptions",
     "Firmware",

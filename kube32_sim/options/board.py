@@ -12,29 +12,25 @@ class BoardRules:
         runs_probes: The kubelet runs the startup, readiness and liveness probes of a pod's first container.
         manages_cpu: The kubelet fails a pod whose CPU request does not fit, and a container's default CPU usage is
             that of an idle one, so that no autoscaler scales it up.
-        reports_image_ids: A container that has started has the digest of its module as its `imageID`.
-        reports_ready_time: A pod's Ready condition has a `lastTransitionTime`. Only `--strict` imitates its absence.
-        reports_termination: A deleted pod that a finalizer holds becomes Failed, with the reason Terminated.
+        details_pod_status: A container that has started has the digest of its module as its `imageID`, the Ready
+            condition has a `lastTransitionTime`, and a deleted pod that a finalizer holds becomes Failed. Only
+            `--strict` imitates the absence of that time.
         reports_system: A Node names its operating system, its architecture and its release.
-        reports_storage: A Node's annotations describe the card or flash partition that holds its volumes.
-        reports_peripherals: A Node lists its free pins, its wiring and its built-in devices. Such a board also gives an
-            ADC channel and its pin to the same pod, and ignores a request for 0 of a pin.
-        prefers_inline: The image `wasm://inline/NAME` is never the embedded module of that name.
-        loads_blobs: The image `wasm://blob/NAME` is a module in the board's blob store. No simulated board has one.
+        reports_hardware: A Node describes the card or flash partition that holds its volumes, and lists its free pins,
+            its wiring and its built-in devices. Such a board also gives an ADC channel and its pin to the same pod, and
+            ignores a request for 0 of a pin.
+        has_module_stores: An image can say where its module is. `wasm://inline/NAME` is never the embedded module of
+            that name, and `wasm://blob/NAME` is in the board's blob store. No simulated board has one.
         lists_modules: A Node's `status.images` has the size and the digest of each embedded module.
         type_changes: The fields of `boards.toml` that have other values, by board type.
     """
 
     runs_probes: bool = False
     manages_cpu: bool = False
-    reports_image_ids: bool = False
-    reports_ready_time: bool = False
-    reports_termination: bool = False
+    details_pod_status: bool = False
     reports_system: bool = False
-    reports_storage: bool = False
-    reports_peripherals: bool = False
-    prefers_inline: bool = False
-    loads_blobs: bool = False
+    reports_hardware: bool = False
+    has_module_stores: bool = False
     lists_modules: bool = False
     type_changes: Mapping[str, Mapping[str, object]] = field(default_factory=dict)
 
@@ -53,14 +49,10 @@ _LARGE_PSRAM = {"reserved": "1992Ki", "control-plane-reserved": "1Mi"}
 BOARDS_0_2 = BoardRules(
     runs_probes=True,
     manages_cpu=True,
-    reports_image_ids=True,
-    reports_ready_time=True,
-    reports_termination=True,
+    details_pod_status=True,
     reports_system=True,
-    reports_storage=True,
-    reports_peripherals=True,
-    prefers_inline=True,
-    loads_blobs=True,
+    reports_hardware=True,
+    has_module_stores=True,
     lists_modules=True,
     type_changes={
         "cardputer": {"reserved": "51Ki"},

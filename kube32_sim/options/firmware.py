@@ -12,7 +12,7 @@ from kube32_sim.options.embedded_modules import (
 )
 from kube32_sim.options.scheduling import BASELINE_SCHEDULING, RELEASE_0_2_SCHEDULING, SchedulingRules
 from kube32_sim.options.traits import KUBE32_TRAITS, Traits
-from kube32_sim.options.workloads import WorkloadRules
+from kube32_sim.options.workloads import RELEASE_0_2_WORKLOADS
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -85,28 +85,9 @@ RELEASE_0_2 = replace(
     traits=replace(
         KUBE32_TRAITS,
         has_upstream_workloads=True,
-        workloads=WorkloadRules(
-            counts_terminating_pods=True,
-            freezes_paused_deployments=True,
-            creates_only_current_pods=True,
-            deletes_finished_replicas=True,
-            removes_newest_pods_first=True,
-            adds_deployment_as_owner=True,
-            replaces_unready_outdated_pods=True,
-            counts_unavailable_by_replicas=True,
-            counts_only_live_members=True,
-            checks_existing_claims=True,
-            pins_daemons_by_hostname=True,
-            counts_only_bound_daemons=True,
-            forgives_deleted_job_pods=True,
-            announces_job_success=False,
-            shrinks_without_all_readings=False,
-            scales_by_ready_pods=True,
-        ),
+        workloads=RELEASE_0_2_WORKLOADS,
         keeps_tied_pods=True,
-        reruns_finished_pods=False,
-        marks_lost_pods_not_ready=True,
-        fails_held_lost_pods=True,
+        updates_lost_pods=True,
         evicts_for_any_taint=True,
     ),
 )

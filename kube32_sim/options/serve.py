@@ -51,7 +51,7 @@ from kube32_sim.options.parsers import (
     parse_webhook_routes,
 )
 from kube32_sim.options.profiles import SCHEDULER_PROFILES, ProfileChoice, ProfileName, SchedulerName, choose_profile
-from kube32_sim.options.traits import Traits
+from kube32_sim.options.traits import Capability, Traits
 from kube32_sim.options.values import (
     Boolean,
     Choice,
@@ -703,7 +703,7 @@ def _check_profiles(options: ServeOptions) -> None:
         raise OptionError("--strict enforces kube32's limits and cannot be used with --profile kubernetes")
     if options.firmware and not options.traits.has_firmware:
         raise OptionError("--firmware selects a version of kube32 and cannot be used with --profile kubernetes")
-    if options.storage_provisioners and not options.traits.has_persistent_volumes:
+    if options.storage_provisioners and Capability.PERSISTENT_VOLUMES not in options.traits.capabilities:
         raise OptionError("--storage-provisioner requires --profile kubernetes, because kube32 provisions no volumes")
 
 

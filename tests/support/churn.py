@@ -34,6 +34,7 @@ from kube32_sim.client import (
     Resource,
 )
 from kube32_sim.cluster.engine import Engine
+from kube32_sim.options import Capability
 from tests.support import policies
 from tests.support.apiserver import POLICIES, POLICY_BINDINGS
 from tests.support.crds import CRDS, crd_resource, custom_object, definition, object_schema, version
@@ -61,7 +62,7 @@ class ChurnRound:
             await self._client.create(NAMESPACES, "", {"metadata": {"name": self._namespace}})
             await self._create_crd_and_policy()
             await self._watch(watchers)
-            if self._cluster.profile.api.kube32_group:
+            if Capability.KUBE32_GROUP in self._cluster.profile.traits.capabilities:
                 await self._exercise_kube32_controllers(second)
             else:
                 await self._exercise_upstream_controllers()

@@ -113,12 +113,12 @@ def _plan_pod_actions(
     due = [(compute_eviction_time(pod, added, keeps_tied_pods=traits.keeps_tied_pods), pod) for pod in observed.pods]
     for when, pod in sorted(due, key=lambda entry: entry[0]):
         if when <= now:
-            if traits.fails_held_lost_pods:
+            if traits.updates_lost_pods:
                 actions += plan_failure_of_held_pod(pod)
             actions += build_eviction_actions(pod, name, "EvictionByNodeLifecycleController", now)
         else:
             next_eviction = min(next_eviction, when)
-            if traits.marks_lost_pods_not_ready:
+            if traits.updates_lost_pods:
                 actions += plan_loss_of_readiness(pod, f"node {name} has not renewed its Lease", format_rfc3339(now))
     return tuple(actions), next_eviction
 

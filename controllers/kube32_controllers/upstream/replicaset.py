@@ -49,9 +49,7 @@ class ReplicaSetController(PodSetController):
         super().__init__()
         self._rules = rules
         self._backoffs: dict[str, Backoffs[tuple[str, int]]] = {}  # A place is a ReplicaSet's UID and generation.
-        self._follows_deployment = (
-            rules.counts_terminating_pods or rules.freezes_paused_deployments or rules.creates_only_current_pods
-        )
+        self._follows_deployment = rules.counts_terminating_pods or rules.deployments_own_pods
         if self._follows_deployment:
             self.watches += (DEPLOYMENTS,)
 
@@ -74,7 +72,7 @@ class ReplicaSetController(PodSetController):
             return ReconcileResult()
         pods = self.group_pods(owner, lister, now)
         unselected = self.select_pods(pods, lambda pod: pod.is_active and not pod.is_selected)
-        if self._rules.adds_deployment_as_owner and _get_deployment_reference(owner):
+        if self._rules.deployments_own_pods and _get_deployment_reference(owner):
             unselected = []  # kube32 finds a Deployment's pods by their second owner, and never releases one.
         orphans, mismatched = self.find_pod_ownership_changes(owner, unselected, lister)
         if claims := self.build_pod_ownership_patches(owner, list(filter(is_active, orphans)), mismatched, now):
@@ -97,9 +95,9 @@ class ReplicaSetController(PodSetController):
     ) -> tuple[list[Action], float | None]:
         """Return the creations and deletions for a number of missing pods, and the time at which a backoff ends."""
         deployment = _find_deployment(owner, lister) if self._follows_deployment else None
-        if self._rules.freezes_paused_deployments and deployment and deployment["spec"].get("paused"):
+        if self._rules.deployments_own_pods and deployment and deployment["spec"].get("paused"):
             return [], None
-        may_be_outdated = missing > 0 and self._rules.creates_only_current_pods
+        may_be_outdated = missing > 0 and self._rules.deployments_own_pods
         if may_be_outdated and deployment and not has_current_template(owner, deployment):
             missing = 0  # The Deployment gives these places to its new ReplicaSet.
         active = pods.count(lambda pod: pod.is_active)
@@ -172,7 +170,7 @@ class ReplicaSetController(PodSetController):
         cause = self._build_cause(owner, "ScaledUp" if scaled or next_burst else "Missing", active)
         prefix = f"{metadata['name']}-"[:253]  # generateName has the same maximum length as a name
         pods = [build_pod_from_template(owner["spec"]["template"], reference, prefix) for _ in range(count)]
-        if self._rules.adds_deployment_as_owner and (parent := _get_deployment_reference(owner)):
+        if self._rules.deployments_own_pods and (parent := _get_deployment_reference(owner)):
             for pod in pods:
                 pod["metadata"]["ownerReferences"].append(omit_fields(parent, ("controller", "blockOwnerDeletion")))
         return [

@@ -59,7 +59,7 @@ class ModuleSource(NamedTuple):
 def find_module_source(pod: JsonObject, embedded: Collection[str], *, prefers_inline: bool = False) -> ModuleSource:
     """Return the source of the first container's module. `pod` can also be a pod template.
 
-    `embedded` has the names of the firmware's own modules. `prefers_inline` is that fact of its `BoardRules`.
+    `embedded` has the names of the firmware's own modules. `prefers_inline` holds if its boards have module stores.
     """
     return find_image_source(get_image(pod), get_annotations(pod), embedded, prefers_inline=prefers_inline)
 

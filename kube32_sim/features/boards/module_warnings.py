@@ -58,7 +58,7 @@ class ModuleCheck:
     def warn(self, pod: JsonObject, write: Write) -> None:
         """Add the warnings about a pod, which must have its namespace, to the write that contains it."""
         source = modules.find_module_source(
-            pod, self._firmware.modules, prefers_inline=self._firmware.board.prefers_inline
+            pod, self._firmware.modules, prefers_inline=self._firmware.board.has_module_stores
         )
         if problem := self._check_module(pod, source, write):
             write.warnings.append(problem)
@@ -130,7 +130,7 @@ class ModuleCheck:
         """Return what becomes of a pod whose module the firmware lacks, or None if a board of a custom build has it."""
         image = modules.get_image(pod)
         if (running := self._rules.running_images) is not None and (
-            image in running or modules.is_stored_on_board(image, has_blobs=self._firmware.board.loads_blobs)
+            image in running or modules.is_stored_on_board(image, has_blobs=self._firmware.board.has_module_stores)
         ):
             return None
         nodes = self._store.list_unordered(NODES) if self._firmware.board.lists_modules else ()

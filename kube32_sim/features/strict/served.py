@@ -131,7 +131,7 @@ def _list_resources(firmware: Firmware) -> dict[GroupResource, ServedResource]:
     resources = dict(_FIRST_RESOURCES)
     if firmware.traits.has_upstream_workloads:
         resources |= _WORKLOAD_RESOURCES
-    if api.has_budgets:
+    if api.checks_evictions:
         resources[BUDGETS] = _RECONCILED
     if api.has_quotas:
         resources |= {QUOTAS: _RECONCILED, LIMIT_RANGES: ServedResource(protobuf=True)}

@@ -21,7 +21,7 @@ class VerbatimWriteHook(KindHook):
             return
         if not write.request.subresource:
             warning = _check_defaults(write, self._firmware)
-        elif self._firmware.api.completes_updates:
+        elif self._firmware.api.checks_updates:
             warning = _drop_node_metadata(write)
         else:
             warning = _check_node_status(write)

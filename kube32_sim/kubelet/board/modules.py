@@ -23,7 +23,7 @@ async def load_module(client: Client, pod: JsonObject, node: str, chip: Chip, fi
     """
     image = modules.get_image(pod)
     embedded = firmware.modules
-    source = modules.find_module_source(pod, embedded, prefers_inline=firmware.board.prefers_inline)
+    source = modules.find_module_source(pod, embedded, prefers_inline=firmware.board.has_module_stores)
     if source.kind == "embedded":
         facts = embedded[source.name]
         return _check_digest(image, facts.digest) or _start_embedded(pod, facts, chip)
@@ -54,12 +54,12 @@ def judge_real_module(pod: JsonObject, node: JsonObject, chip: Chip, rules: Kube
     The board may run its owner's build of the firmware, which can have other modules than the release.
     """
     image = modules.get_image(pod)
-    if modules.is_stored_on_board(image, has_blobs=rules.firmware.board.loads_blobs):
+    if modules.is_stored_on_board(image, has_blobs=rules.firmware.board.has_module_stores):
         return StartProblems()  # The preview warns that it cannot see the file.
     released = rules.firmware.modules
     listed = modules.list_node_modules(node)
     digests = dict.fromkeys(released) if listed is None else listed
-    source = modules.find_module_source(pod, digests, prefers_inline=rules.firmware.board.prefers_inline)
+    source = modules.find_module_source(pod, digests, prefers_inline=rules.firmware.board.has_module_stores)
     if source.kind == "inline":
         return None
     if source.kind == "embedded":
@@ -81,7 +81,7 @@ def judge_real_module(pod: JsonObject, node: JsonObject, chip: Chip, rules: Kube
 def lists_own_module(pod: JsonObject, node: JsonObject, firmware: Firmware) -> bool:
     """Return whether a Node lists a pod's module, and that is not the release's. An imported Node can."""
     listed = modules.list_node_modules(node) or {}
-    source = modules.find_module_source(pod, listed, prefers_inline=firmware.board.prefers_inline)
+    source = modules.find_module_source(pod, listed, prefers_inline=firmware.board.has_module_stores)
     if source.kind != "embedded":
         return False
     released = firmware.modules.get(source.name)

@@ -68,7 +68,7 @@ class BoardNodeBuilder(NodeBuilder):
         is_updated = annotations[kube32.FIRMWARE_SHA256] != _FACTORY_FIRMWARE[kube32.FIRMWARE_SHA256]
         updated_version = existing.get(kube32.FIRMWARE_VERSION) if is_updated else None
         annotations[kube32.FIRMWARE_VERSION] = updated_version or self.node_type.firmware.version
-        if self._rules.reports_storage and (chip := self.node_type.chip):
+        if self._rules.reports_hardware and (chip := self.node_type.chip):
             # The files of volumes are not measured, so all of the storage stays free.
             size = format_amount(CARD_RESOURCE, chip.sd or chip.flash)
             annotations |= zip(STORAGE_ANNOTATIONS, (CARD if chip.sd else FLASH, size, size), strict=True)

@@ -43,7 +43,7 @@ class BoardPlatform(Platform):
 
     def __init__(self, node_type: NodeType, rules: KubeletRules) -> None:
         self._node_type = node_type.with_firmware(rules.firmware)
-        self.reports_unstarted_pods = rules.firmware.board.reports_termination
+        self.reports_unstarted_pods = rules.firmware.board.details_pod_status
         self.node_builder = BoardNodeBuilder(self._node_type, is_sparse=rules.writes_sparse_status)
         self.runtime_features = RuntimeFeatures(
             WASM_ID_PREFIX,

@@ -59,7 +59,7 @@ def _list_condition_types(state: PodState) -> tuple[str, ...]:
 
 
 def _trim_condition(full: JsonObject, rules: BoardRules) -> JsonObject:
-    has_time = rules.reports_ready_time and full["type"] == "Ready"
+    has_time = rules.details_pod_status and full["type"] == "Ready"
     return omit_fields(
         full, _OMITTED_CONDITION_FIELDS if has_time else (*_OMITTED_CONDITION_FIELDS, "lastTransitionTime")
     )
@@ -67,7 +67,7 @@ def _trim_condition(full: JsonObject, rules: BoardRules) -> JsonObject:
 
 def _trim_container(full: JsonObject, rules: BoardRules) -> JsonObject:
     status = omit_fields(full, ("containerID", "lastState"))
-    if not (rules.reports_image_ids and full.get("imageID")):
+    if not (rules.details_pod_status and full.get("imageID")):
         status = omit_fields(status, ("imageID", "image") if "terminated" in full["state"] else ("imageID",))
     if ended := get_nested(full, "state.terminated"):
         status["state"] = {"terminated": omit_fields(ended, ("startedAt", "containerID"))}

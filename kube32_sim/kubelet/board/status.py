@@ -26,9 +26,9 @@ def generate_board_status(
         status |= _build_board_rejection(pod, state, rejection)
     else:
         status |= build_addresses(host_ip, pod_ip) | build_container_lists(pod, state)
-        if firmware.board.reports_image_ids and status["containerStatuses"][0]["imageID"]:
+        if firmware.board.details_pod_status and status["containerStatuses"][0]["imageID"]:
             status["containerStatuses"][0]["imageID"] = f"sha256:{_find_module_digest(pod, firmware)}"
-    if firmware.board.reports_termination and is_terminating(pod) and state.is_terminal:
+    if firmware.board.details_pod_status and is_terminating(pod) and state.is_terminal:
         status |= {"phase": "Failed", "reason": "Terminated"}
     status["conditions"] = build_conditions(pod, state)
     return status
@@ -36,7 +36,7 @@ def generate_board_status(
 
 def _find_module_digest(pod: JsonObject, firmware: Firmware) -> str:
     """Return the SHA-256 of a pod's module. It is made up unless the module is embedded or inline."""
-    source = find_module_source(pod, firmware.modules, prefers_inline=firmware.board.prefers_inline)
+    source = find_module_source(pod, firmware.modules, prefers_inline=firmware.board.has_module_stores)
     if source.kind == "embedded" and (digest := firmware.modules[source.name].digest):
         return digest
     return source.name if source.kind == "inline" else compute_digest(get_image(pod))

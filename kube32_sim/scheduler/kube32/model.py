@@ -65,7 +65,7 @@ def list_named_units(spec: JsonObject) -> set[str]:
 def list_declared_requests(spec: JsonObject, firmware: Firmware) -> list[JsonObject]:
     """Return each container's requests, with its limits as their defaults as far as the firmware uses them."""
     resources = [container.get("resources") or {} for container in spec.get("containers") or ()]
-    if firmware.scheduling.defaults_each_request:
+    if firmware.scheduling.counts_every_request:
         return [(entry.get("limits") or {}) | (entry.get("requests") or {}) for entry in resources]
     return [entry.get("requests") or entry.get("limits") or {} for entry in resources]
 
@@ -73,7 +73,7 @@ def list_declared_requests(spec: JsonObject, firmware: Firmware) -> list[JsonObj
 def list_resources(firmware: Firmware) -> tuple[str, ...]:
     """Return the resources that a firmware counts, in the order of its amounts."""
     slots = (POD_SLOTS,) if firmware.max_pods else ()
-    cpu = (CPU,) if firmware.scheduling.counts_cpu else ()
+    cpu = (CPU,) if firmware.scheduling.counts_every_request else ()
     return *KUBE32.fitted, *slots, *cpu
 
 
@@ -101,7 +101,7 @@ def _decode_request(encoded: bytes, node_name: str, firmware: Firmware) -> Reque
 
 def _iter_counted_units(declared: list[JsonObject], firmware: Firmware) -> Iterator[str]:
     """Yield a resource for each specific unit that counts as one of that resource, such as `esp32.io/i2c-bus-0`."""
-    if firmware.scheduling.counts_named_pins:  # A pin that is only read counts as none.
+    if firmware.scheduling.counts_every_request:  # A pin that is only read counts as none.
         yield from (resource for resource, _ in (read_demand(declared, {}) or Demand()).named)
         return
     # A bus counts regardless of its quantity.
@@ -168,7 +168,7 @@ def read_node(node: JsonObject, firmware: Firmware = BASELINE) -> Node:
     capacity = status.get("capacity") or {}
     offered = allocatable or capacity
     slots = (min(parse_amount(offered.get(POD_SLOTS)) or UNLIMITED_PODS, UNLIMITED_PODS),) if firmware.max_pods else ()
-    cpu = (_read_millicores(offered),) if firmware.scheduling.counts_cpu else ()
+    cpu = (_read_millicores(offered),) if firmware.scheduling.counts_every_request else ()
     reported = _read_tracked_amounts(offered) + slots + cpu
     return Node(
         metadata["name"],

@@ -141,7 +141,7 @@ class ReplicaCalculator:
             status["averageUtilization"] = min(compute_average(), MAX_INT32)
         ratio = compute_average() / target
         measured = len(usage)
-        if ratio < 1 and measured < len(pods) and not self.rules.shrinks_without_all_readings:
+        if ratio < 1 and measured < len(pods) and self.rules.scales_by_ready_pods:
             return self.current, status
         # For pods without a usable sample, assume a usage that dampens the scaling.
         if ratio > 1:

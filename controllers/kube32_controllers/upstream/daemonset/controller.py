@@ -303,7 +303,7 @@ class _DaemonSetSync:
     def _build_status_patch(self) -> Patch:
         # The status counts nodes, each of which is represented by its first pod.
         counted = self._pods
-        if self._rules.counts_only_bound_daemons:
+        if self._rules.counts_only_live_pods:
             counted = {
                 node: bound
                 for node, pods in counted.items()

@@ -108,7 +108,7 @@ class _DeploymentSync:
         if new and status.progressing_reason is None:
             status.set_progressing("True", "FoundNewReplicaSet", f'Found new replica set "{get_name(new)}"')
         paused = deployment["spec"].get("paused")
-        if paused and self._rules.freezes_paused_deployments:
+        if paused and self._rules.deployments_own_pods:
             status.count_replicas(new, self._all)
             return self._build_result([])
         if paused or self._scales_before_rolling_out():
@@ -134,7 +134,7 @@ class _DeploymentSync:
             return False
         # Where old ReplicaSets may not grow, the steps of the rollout lead to the new size.
         is_rolling_out = self._new is None or sum_desired_replicas(*self._old) > 0
-        return not (is_rolling_out and self._rules.creates_only_current_pods)
+        return not (is_rolling_out and self._rules.deployments_own_pods)
 
     def _build_result(self, actions: list[Action], requeue_at: float | None = None) -> ReconcileResult:
         patch = self._build_status_patch(self._status, self._new)

@@ -50,7 +50,7 @@ def compute_rollout_sizes(
     """Return the new replica counts of the ReplicaSets that the next rollout step resizes, by name."""
     if new is None or waits_for_old_pods(deployment, old):
         return {get_name(item): 0 for item in old if sum_desired_replicas(item)}
-    if rules.creates_only_current_pods and (shrunk := _give_up_lost_pods(old)):
+    if rules.deployments_own_pods and (shrunk := _give_up_lost_pods(old)):
         return shrunk
     size = compute_new_replica_set_size(deployment, sum_desired_replicas(new), old)
     if size != sum_desired_replicas(new):

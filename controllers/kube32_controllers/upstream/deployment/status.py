@@ -82,7 +82,7 @@ class StatusBuilder:
         for counter in ("replicas", "readyReplicas", "availableReplicas", "terminatingReplicas"):
             self._status[counter] = sum_status_field(counter, *replica_sets)
         available = self._status["availableReplicas"]
-        wanting = [self._deployment] if self._rules.counts_unavailable_by_replicas else replica_sets
+        wanting = [self._deployment] if self._rules.deployments_own_pods else replica_sets
         self._status |= {
             "observedGeneration": self._deployment["metadata"].get("generation", 0),
             "updatedReplicas": sum_status_field("replicas", new or {}),

@@ -368,7 +368,7 @@ class _StatefulSetSync:
 
     def _build_status_patch(self) -> Patch:
         pods = self._pods.groups
-        counts_only_live = self._rules.counts_only_live_members
+        counts_only_live = self._rules.counts_only_live_pods
 
         def is_counted(state: MemberState) -> bool:
             return state.pod.is_active if counts_only_live else not state.pod.is_finished

@@ -38,7 +38,7 @@ def set_overhead(pod: JsonObject, firmware: Firmware) -> None:
 def _estimate_overhead(container: JsonObject, annotations: Mapping[str, str], firmware: Firmware) -> int:
     embedded = firmware.modules
     image = container.get("image", "")
-    kind, name = find_image_source(image, annotations, embedded, prefers_inline=firmware.board.prefers_inline)
+    kind, name = find_image_source(image, annotations, embedded, prefers_inline=firmware.board.has_module_stores)
     if kind == "embedded":
         return embedded[name].overhead + compute_stack_size(container, annotations, embedded[name].stack)
     size = quantity.parse_amount(annotations.get(WASM_SIZE))

@@ -46,7 +46,7 @@ def apply_board_rules(state: ClusterState, *, strict: bool, firmware: Firmware) 
 def _lacks_reports(state: ClusterState) -> bool:
     """Return whether a simulated board does not list its peripherals although it should, as in a file of 4.0.0."""
     boards = filter(reports_free_resources, filter(get_simulated_node_type, state.nodes))
-    expects_list = state.firmware.board.reports_peripherals
+    expects_list = state.firmware.board.reports_hardware
     return expects_list and any(FREE_PERIPHERALS not in get_annotations(node) for node in boards)
 
 

@@ -27,7 +27,7 @@ from kube32_sim.features.preview.scheduling.kestrel_input import (
 from kube32_sim.features.preview.scheduling.profiles import create_dry_run
 from kube32_sim.features.preview.source.kinds import DYNAMIC_ADMISSION_KINDS
 from kube32_sim.features.preview.warnings import Kind
-from kube32_sim.options import Traits
+from kube32_sim.options import Capability, Traits
 
 _UPSTREAM_KINDS = ("StatefulSet", "ReplicaSet", "HorizontalPodAutoscaler")
 
@@ -35,7 +35,7 @@ _UPSTREAM_KINDS = ("StatefulSet", "ReplicaSet", "HorizontalPodAutoscaler")
 def lacks_controller(kind: str, traits: Traits) -> bool:
     """Return whether Kubernetes has a workload controller for a kind, and this control plane does not."""
     if kind == "ReplicationController":
-        return traits.has_firmware
+        return Capability.REPLICATION_CONTROLLERS not in traits.capabilities
     return kind in _UPSTREAM_KINDS and not traits.has_upstream_workloads
 
 
@@ -182,7 +182,7 @@ def _check_boards(cluster: ClusterCopy, placements: Sequence[Placement]) -> None
 
 def _check_unseen_modules(cluster: ClusterCopy, placements: Sequence[Placement]) -> None:
     """Warn about the pods that run only if a real board has their module on its card or in its blob store."""
-    has_blobs = cluster.state.firmware.board.loads_blobs
+    has_blobs = cluster.state.firmware.board.has_module_stores
     for item in placements:
         image = get_image(item.pod.obj)
         if not item.would_run or not is_stored_on_board(image, has_blobs=has_blobs):
