@@ -1,14 +1,16 @@
 """Start and stop the engine of a cluster: its store, API server, controllers and kubelets."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Unpack, cast
 
+from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.group_resources import CLUSTER_ROLES, NAMESPACES
 from kube32_sim.apimachinery.mock_defenses.unmocked import timedelta
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
+from kube32_sim.apimachinery.users import User
 from kube32_sim.apimachinery.util.durations import to_seconds
 from kube32_sim.apimachinery.util.hosts import format_url_host, get_client_host
 from kube32_sim.apimachinery.util.tasks import Stoppable
@@ -16,6 +18,7 @@ from kube32_sim.apimachinery.util.usage_errors import UsageValueError
 from kube32_sim.apiserver.bootstrap import (
     ensure_default_roles,
 )
+from kube32_sim.apiserver.endpoints.watch import WatchStream
 from kube32_sim.apiserver.server.app import ApiServer
 from kube32_sim.apiserver.server.exposure import check_exposure
 from kube32_sim.client.kubeconfig import Access, warn_about_missing_namespaces, write_kubeconfig
@@ -326,6 +329,45 @@ class Engine:
     def get_last_request_time(self) -> float:
         """Return the `time.monotonic()` at which the last HTTP request arrived, or -inf if there has been none."""
         return self.handler.last_request_time
+
+    def list_watches(self) -> list[WatchStream]:
+        """Return the open HTTP watches."""
+        return self.handler.streams.list_watches()
+
+    def get_last_parse_error(self) -> ApiError | None:
+        """Return the answer to the latest request that the HTTP parser rejected, if there was one."""
+        return self.handler.rejections.last_unparsed
+
+    def accept_any_host(self) -> None:
+        """Serve requests whatever their Host header says."""
+        self.handler.authenticator.origins.any_host = True
+
+    def add_denial(self, find_denial: Callable[[User], str], *, first: bool = False) -> Callable[[], None]:
+        """Forbid each HTTP request for whose user `find_denial` returns a reason. Return a function that ends this.
+
+        The first reason counts, and later functions are not asked. `first` puts this one before the others.
+        """
+        denials = self.handler.denials
+        denials.insert(0 if first else len(denials), find_denial)
+        return partial(denials.remove, find_denial)
+
+    def stop_logging_warnings(self) -> None:
+        """Keep the warnings that are sent to HTTP clients out of the log."""
+        self.handler.warning_log = None
+
+    def pop_closed_write_warning(self) -> str | None:
+        """Return the warning about the first write since the last call that was refused for its closed connection."""
+        warning, self.handler.closed_write_warning = self.handler.closed_write_warning, None
+        return warning
+
+    def checkpoint_closed_writes(self) -> Callable[[], None]:
+        """Return a function that forgets the writes that are refused for their closed connections from now on."""
+        earlier = self.handler.closed_write_warning
+
+        def restore() -> None:
+            self.handler.closed_write_warning = earlier
+
+        return restore
 
     async def settle(
         self, *, quiet: str | float | timedelta | None = None, timeout: str | float | timedelta | None = None

@@ -125,7 +125,7 @@ def start_cluster(
     running.start_executable = partial(start_executable, config, running.engine.options.clock_mode, excuse_writes)
     running.operations.check_programs = partial(check_executables, config)
     # pytest's summary shows the API's warnings, so keep them out of the records that a test checks with `caplog`.
-    running.engine.handler.warning_log = None
+    running.engine.stop_logging_warnings()
     title = f'kind cluster "{kind_name}"' if kind_name else f"cluster of the {fixture} fixture"
     clusters = config.stash.setdefault(CLUSTERS, [])
     inherits_default = template is None or any(each.handle is template and each.has_default_clock for each in clusters)
@@ -137,13 +137,13 @@ def start_cluster(
 @contextmanager
 def excuse_closed_writes(config: pytest.Config, was_killed: Callable[[], bool]) -> Iterator[None]:
     """Drop the warnings about closed connections from a block that ends a script, which may have been about to read."""
-    earlier = [(entry, entry.engine.handler.closed_write_warning) for entry in config.stash.get(CLUSTERS, ())]
+    checkpoints = [(entry, entry.engine.checkpoint_closed_writes()) for entry in config.stash.get(CLUSTERS, ())]
     yield
     if was_killed():
-        for entry, warning in earlier:
+        for entry, restore in checkpoints:
             if not entry.running.is_closed:
                 entry.running.run(_read_waiting_connections())
-            entry.engine.handler.closed_write_warning = warning
+            restore()
 
 
 async def _read_waiting_connections() -> None:
@@ -182,9 +182,7 @@ def warn_about_shared_clusters(request: pytest.FixtureRequest) -> Iterator[None]
         for entry in request.config.stash.get(CLUSTERS, ()):
             if entry.fixture == SESSION_FIXTURE:
                 # This must be the first of the checks, in order to see the requests that a template refuses.
-                denials = entry.engine.handler.denials
-                denials.insert(0, observer := partial(note_request, entry))
-                cleanup.callback(denials.remove, observer)
+                cleanup.callback(entry.engine.add_denial(partial(note_request, entry), first=True))
         yield
     if used and SESSION_FIXTURE not in _list_named_fixtures(request):
         add_warning(request.config, _WRONG_CLUSTER.format(title=used[0].title))

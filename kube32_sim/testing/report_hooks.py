@@ -194,8 +194,7 @@ def pytest_runtest_teardown(item: pytest.Item, nextitem: pytest.Item | None) -> 
         entry.engine.programs.unskipped_code.clear()
         texts += map(entry.running.operations.reword_hints, request_log.pop_warnings())
         texts += entry.pop_ineffective_calls()
-        if warning := entry.engine.handler.closed_write_warning:
-            entry.engine.handler.closed_write_warning = None
+        if warning := entry.engine.pop_closed_write_warning():
             texts.append(warning)
         # The clusters of --kube32-cluster and --kube32-kind may still be running after the last test.
         if entry.running.is_closed or nextitem is None:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections import Counter
-from functools import partial
 
 import pytest
 
@@ -31,18 +30,16 @@ def refuse_clients(template: object, request: pytest.FixtureRequest) -> None:
     if not isinstance(template, Kube32) or template.is_closed:
         return  # The `kube32` fixture reports these mistakes.
     running = get_running_cluster(template)
-    handler = running.engine.handler
 
     def find_denial(user: User) -> str:
         return "" if find_local_pod(running.engine, user) else _REFUSAL
 
     async def end_watches() -> None:
-        for watch in handler.streams.list_watches():
+        for watch in running.engine.list_watches():
             if find_denial(watch.user):
                 watch.end()
 
-    handler.denials.append(find_denial)
-    request.addfinalizer(partial(handler.denials.remove, find_denial))
+    request.addfinalizer(running.engine.add_denial(find_denial))
     running.run(end_watches())
 
 
@@ -71,7 +68,7 @@ def _count_watching_pods(engine: Engine) -> Counter[tuple[str, GroupResource | N
     are stopping or meant to finish are left out, because they do not continue there.
     """
     watches = set()
-    for watch in engine.handler.streams.list_watches():
+    for watch in engine.list_watches():
         runtime = find_local_pod(engine, watch.user)
         if runtime is None or is_terminating(runtime.pod):
             continue

@@ -47,7 +47,7 @@ def explain_misplaced_status(bench: Bench, pod: JsonObject) -> CheckError | None
 
 def explain_unparsed_request(bench: Bench) -> CheckError | None:
     """Explain the latest request that the HTTP parser rejected, if there was one."""
-    error = bench.cluster.handler.rejections.last_unparsed
+    error = bench.cluster.get_last_parse_error()
     if error is None:
         return None
     remedy = "send plain HTTP with a Host header, CRLF line ends, and a Content-Length that counts the body's bytes"
@@ -62,7 +62,7 @@ def describe_failure(bench: Bench, error: CheckError | ApiError) -> str:
     if rejected := next((request for request in reversed(requests) if request.message), None):
         reason = _shorten(rejected.message)
         lines.append(f"Last rejected request: {rejected.verb} {rejected.uri}: {rejected.code} {reason}")
-    if unparsed := bench.cluster.handler.rejections.last_unparsed:
+    if unparsed := bench.cluster.get_last_parse_error():
         lines.append(f"Last request that the HTTP parser rejected: {unparsed.code} {unparsed.message}")
     warnings = dict.fromkeys(text for request in requests for text in request.warnings)
     lines += [f"Warning: {text}" for text in warnings][-MAX_WARNINGS:]

@@ -165,7 +165,7 @@ class BoardRunner:
             async with cluster:
                 self.port = cluster.port
                 # A board may know this machine by any name, or reach it through a forwarded port.
-                cluster.handler.authenticator.origins.any_host = True
+                cluster.accept_any_host()
                 bench = Bench(cluster, None, self.timeout)
                 bench.lease_seconds = lease_seconds  # A board with a long Lease is slow to notice the new cluster.
                 if name == names[0]:
