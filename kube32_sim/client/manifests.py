@@ -17,8 +17,8 @@ from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer.decode.diagnose import get_json_type_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.usage_errors import UsageTypeError, UsageValueError
+from kube32_sim.client.input_problems import InputProblem, InputProblemsError
 from kube32_sim.client.models import Model, convert_models, infer_type_meta, is_model
-from kube32_sim.options import CommandError
 
 _MAX_PROBLEMS = 1000
 EXTENSIONS = (".json", ".yaml", ".yml")  # only used to filter the files in a directory
@@ -26,8 +26,8 @@ EXTENSIONS = (".json", ".yaml", ".yml")  # only used to filter the files in a di
 _KUSTOMIZATION = "Kustomization"
 
 
-class ManifestError(CommandError):
-    """Manifests cannot be read. The message has one line per problem."""
+class ManifestError(InputProblemsError):
+    """Manifests cannot be read."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,7 +97,7 @@ def _read_paths(paths: Sequence[str], default_namespace: str = "default") -> lis
     for path in paths:
         reader.add_path(path)
     if reader.problems:
-        raise ManifestError("\n".join(reader.problems))
+        raise ManifestError(*reader.problems)
     return reader.manifests
 
 
@@ -111,7 +111,7 @@ def parse_manifests(
     for text, source in texts:
         reader.add_documents(source, text)
     if reader.problems:
-        raise ManifestError("\n".join(reader.problems))
+        raise ManifestError(*reader.problems)
     return reader.manifests
 
 
@@ -139,20 +139,20 @@ class _ManifestReader:
     namespace: str
     stdin_read: bool = False
     manifests: list[Manifest] = field(default_factory=list)
-    problems: list[str] = field(default_factory=list)
+    problems: list[InputProblem] = field(default_factory=list)
 
     def add_path(self, path: str) -> None:
         try:
             files = _expand_path(path)
         except ManifestError as error:
-            self.problems.append(str(error))
+            self.problems += error.problems
             return
         for file in files:
             display_name = _get_display_name(file)
             try:
                 text = self._read_file(file)
             except InputError as error:
-                self.problems.append(f"{display_name}: {error}")
+                self.problems.append(InputProblem(display_name, str(error)))
             else:
                 self.add_documents(display_name, text)
 
@@ -167,18 +167,17 @@ class _ManifestReader:
         for number, document in enumerate(parse_documents(text), 1):
             source = f"{display_name}, document {number}"
             if len(self.problems) > _MAX_PROBLEMS:  # This is another kind of file, such as a log in JSON.
-                self.problems.append(f"{source}: not read, because there are too many errors")
+                self.problems.append(InputProblem(source, "not read, because there are too many errors"))
                 return
             if document.error_message:
-                self.problems.append(f"{source}: {document.error_message}")
+                self.problems.append(InputProblem(source, document.error_message))
             else:
                 self.add_value(document.value, source, document.warnings)
 
     def add_value(self, value: Any, source: str, warnings: tuple[str, ...] = ()) -> None:
         """Add an object or the items of a list. A list's warnings are attached to its first item."""
-        problems = list(_validate_object(value))
-        if problems:
-            self.problems += [f"{source}: {text}" for text in problems]
+        if problems := list(_validate_object(value, source)):
+            self.problems += problems
         elif not is_list(value):
             namespace = value["metadata"].get("namespace") or self.namespace
             self.manifests.append(Manifest(value, source, namespace, warnings))
@@ -206,46 +205,59 @@ def _inherit_type_meta(item: Any, parent: JsonObject) -> Any:
     return {"apiVersion": parent["apiVersion"], "kind": parent["kind"].removesuffix("List"), **item}
 
 
-def _validate_object(value: Any) -> Iterator[str]:
+def _validate_object(value: Any, source: str) -> Iterator[InputProblem]:
     """Yield the reasons why a value is not a valid manifest."""
     if isinstance(value, list) and value and all(_is_operation(item) for item in value):
-        yield ("this is a list of Kestrel operations, not a manifest; pass it to the option --operations of preview")
+        yield InputProblem(
+            source,
+            "this is a list of Kestrel operations, not a manifest; pass it to the option --operations of preview",
+        )
         return
     if not isinstance(value, dict):
-        yield f"must be an object, not {_describe_type(value)}"
+        yield InputProblem(source, f"must be an object, not {_describe_type(value)}")
         return
     unset = [name for name in ("apiVersion", "kind") if value.get(name) in (None, "")]
-    yield from (f"{name} not set" for name in unset)
+    yield from (_report_unset(source, name) for name in unset)
     mistyped = [name for name in ("apiVersion", "kind") if name not in unset and not isinstance(value[name], str)]
-    yield from (f"{name} must be a string, not {_describe_type(value[name])}" for name in mistyped)
+    yield from (_report_mistyped(source, name, "a string", value[name]) for name in mistyped)
     if unset or mistyped:
         return
     if value["apiVersion"].count("/") > 1:
-        yield f"apiVersion: unexpected GroupVersion string: {value['apiVersion']}"
+        yield InputProblem(source, f"unexpected GroupVersion string: {value['apiVersion']}", "apiVersion")
     if value["kind"] == _KUSTOMIZATION and value["apiVersion"].startswith("kustomize.config.k8s.io/"):
-        yield ("a Kustomization is not a manifest; pipe the output of `kubectl kustomize DIRECTORY` to -f -")
+        yield InputProblem(
+            source, "a Kustomization is not a manifest; pipe the output of `kubectl kustomize DIRECTORY` to -f -"
+        )
     elif is_list(value):
         if not isinstance(value.get("items"), list | None):
-            yield f"items must be an array, not {_describe_type(value['items'])}"
+            yield _report_mistyped(source, "items", "an array", value["items"])
     else:
-        yield from _validate_metadata(value.get("metadata"))
+        yield from _validate_metadata(value.get("metadata"), source)
 
 
 def _is_operation(value: Any) -> bool:
     return isinstance(value, list) and bool(value) and isinstance(value[0], str)
 
 
-def _validate_metadata(metadata: Any) -> Iterator[str]:
+def _validate_metadata(metadata: Any, source: str) -> Iterator[InputProblem]:
     if metadata is None:
         metadata = {}
     if not isinstance(metadata, dict):
-        yield f"metadata must be an object, not {_describe_type(metadata)}"
+        yield _report_mistyped(source, "metadata", "an object", metadata)
         return
     fields = ("name", "generateName", "namespace")
     mistyped = [name for name in fields if not isinstance(metadata.get(name), str | None)]
-    yield from (f"metadata.{name} must be a string, not {_describe_type(metadata[name])}" for name in mistyped)
+    yield from (_report_mistyped(source, f"metadata.{name}", "a string", metadata[name]) for name in mistyped)
     if not mistyped and not metadata.get("name") and not metadata.get("generateName"):
-        yield "metadata.name not set"
+        yield _report_unset(source, "metadata.name")
+
+
+def _report_unset(source: str, path: str) -> InputProblem:
+    return InputProblem(source, "not set", path, separator=" ")
+
+
+def _report_mistyped(source: str, path: str, expected: str, value: Any) -> InputProblem:
+    return InputProblem(source, f"must be {expected}, not {_describe_type(value)}", path, separator=" ")
 
 
 def _describe_type(value: Any) -> str:

@@ -81,8 +81,8 @@ def parse_documents(
         except json.JSONDecodeError as error:
             # This may be a YAML flow mapping. If it is not that either, a quoted key suggests that JSON was meant.
             if _JSON_OBJECT_START.match(text, offset):
-                message = f"line {error.lineno}: invalid JSON: {error.msg}"
-                json_error = Document(None, error.lineno, error_message=message)
+                blamed = min(error.lineno, text.rstrip().count("\n") + 1)  # See `_parse_yaml_stream`.
+                json_error = Document(None, blamed, error_message=f"line {blamed}: invalid JSON: {error.msg}")
             break
         yield document
         end = _skip_space(text, yaml_start)
@@ -168,7 +168,8 @@ def _parse_yaml_stream(text: str, lines_before: int, limit_size: bool, dialect: 
                 part, alias_budget, limit_size=limit_size, allow_rest=False, dialect=dialect
             )
         except yamltext.YamlError as error:
-            line = offset + error.line
+            # For a bracket or quote that is left open, the parser blames the line after the document's last.
+            line = offset + min(error.line, part.rstrip().count(b"\n") + 1)
             problem = re.sub(r"^yaml: (line \d+: )?", "", str(error))
             problem += _describe_invisible_cause(part, error.line)
             yield Document(None, line, error_message=f"yaml: line {line}: {problem}")

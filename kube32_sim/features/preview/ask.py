@@ -102,7 +102,7 @@ class _Inquiry:
         """Apply the manifests before a question about the result. Raise PreviewError if one is rejected."""
         prediction = await self._predict(ApplyOptions())
         if prediction.rejections:
-            raise PreviewError("\n".join(prediction.rejections))
+            raise PreviewError(*prediction.rejections)
         return prediction
 
     async def _explain(self, topic: Explain) -> Answer:

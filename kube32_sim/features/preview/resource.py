@@ -1,13 +1,12 @@
 """Serve SchedulingPreview requests from the server's current state. The copy runs on the server's event loop."""
 
-import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes
-from kube32_sim.apimachinery.errors import FieldError
+from kube32_sim.apimachinery.errors import ApiError, FieldError
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.crashes import BackgroundTaskError
@@ -17,6 +16,7 @@ from kube32_sim.apiserver.registry.identity import ensure_namespace_matches
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.virtual_resources import authorize_read
+from kube32_sim.client.input_problems import InputProblem
 from kube32_sim.client.manifests import Manifest, ManifestError, parse_manifests
 from kube32_sim.features.preview.ask import ask
 from kube32_sim.features.preview.cluster_copy.control_plane import ControlPlaneFactory
@@ -39,10 +39,6 @@ MAX_PODS = 5_000
 MAX_CAUSES = 50
 
 _TEXT_FIELD = "spec.text"
-_SYNTAX_ERROR_LINE = re.compile(r"(, document \d+: (?:yaml: )?line )(\d+)")
-_LOCATION_PATTERN = re.compile(r"(spec\.(?:pods|objects)\[\d+\])((?:, items\[\d+\])*)")
-_FIELD_PATH = r"(?:metadata|spec|status|apiVersion|kind|items|value)\b[\w.\[\]/()-]*"
-_FIELD_PATTERN = re.compile(rf"({_FIELD_PATH})(?:: (?=.)| (?=not set|must))")
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,11 +90,9 @@ class PreviewResource:
         try:
             prediction = await self._predict(preview_request, may_list)
             if prediction.rejections:
-                raise PreviewError("\n".join(prediction.rejections))
+                raise PreviewError(*prediction.rejections)
         except PreviewError as error:
-            raise errors.invalid(
-                GROUP, KIND, name, list(_to_field_errors(error, preview_request))[:MAX_CAUSES]
-            ) from None
+            raise _build_invalid_error(name, error.problems, preview_request) from None
         except BackgroundTaskError as error:
             raise errors.internal_error(f"the preview has no answer: {error}") from None
         echoed = {key: metadata[key] for key in ("name", "labels", "annotations") if metadata.get(key)}
@@ -171,22 +165,15 @@ def _parse_request(name: str, spec: JsonObject, default_profile: str) -> _Previe
     try:
         manifests = parse_manifests(values, [(text, _TEXT_FIELD)], spec.get("namespace") or "default")
         if text and not manifests:
-            raise ManifestError(f"{_TEXT_FIELD}, no objects found")
+            raise ManifestError(InputProblem(_TEXT_FIELD, "no objects found"))
         return _PreviewRequest(profile, limit, manifests, bool(spec.get("strict")))
     except ManifestError as error:
-        causes = list(_to_field_errors(_limit_line_numbers(error, text), _PreviewRequest(profile, limit, ())))
-        raise errors.invalid(GROUP, KIND, name, causes[:MAX_CAUSES]) from None
+        raise _build_invalid_error(name, error.problems, _PreviewRequest(profile, limit, ())) from None
 
 
 def _omit_text_field(message: str) -> str:
     """Leave only the document's number in a location, because whoever pasted the text does not know the field."""
     return message.replace(f"{_TEXT_FIELD}, ", "")
-
-
-def _limit_line_numbers(error: ManifestError, text: str) -> ManifestError:
-    """Blame the last line of a text for a bracket or quote that is left open. The parser blames the line after it."""
-    last = len(text.rstrip().splitlines())
-    return ManifestError(_SYNTAX_ERROR_LINE.sub(lambda match: f"{match[1]}{min(int(match[2]), last)}", str(error)))
 
 
 def _validate_pod(pod: JsonObject, field: str) -> Iterator[FieldError]:
@@ -198,26 +185,18 @@ def _validate_pod(pod: JsonObject, field: str) -> Iterator[FieldError]:
         yield errors.required(f"{field}.metadata.name", "name or generateName is required")
 
 
-def _to_field_errors(error: PreviewError | ManifestError, request: _PreviewRequest) -> Iterator[FieldError]:
-    """Convert each line of an error to a field error.
-
-    A line that starts with a manifest's location is attributed to that manifest. Other lines concern the cluster.
-    """
-    titles = {manifest.source: manifest.display_name for manifest in request.manifests}
-    default_field = "spec" if request.profile == DEFAULT_PROFILE else "spec.profile"
-    for line in str(error).split("\n"):
-        if line.startswith(f"{_TEXT_FIELD}, "):
-            yield FieldError("FieldValueInvalid", _TEXT_FIELD, _omit_text_field(line))
-            continue
-        location = _LOCATION_PATTERN.match(line)
-        if location is None:
-            yield FieldError("FieldValueInvalid", default_field, line)
-            continue
-        title = titles.get(location[0], "")
-        detail = line.removeprefix(title if title and line.startswith(title) else location[0]).removeprefix(": ")
-        field = location[1] + location[2].replace(", ", ".")
-        match = _FIELD_PATTERN.match(detail)
-        if match is not None:
-            field = f"{field}.{match[1]}"
-            detail = detail[match.end() :]
-        yield FieldError("FieldValueInvalid", field, detail)
+def _build_invalid_error(name: str, problems: Sequence[InputProblem], request: _PreviewRequest) -> ApiError:
+    """Return a 422 that blames each problem on its field. One that is in no manifest concerns the cluster."""
+    sources = {manifest.display_name: manifest.source for manifest in request.manifests}
+    causes = []
+    for problem in problems[:MAX_CAUSES]:
+        origin, *items = sources.get(problem.location, problem.location).split(", ")
+        if origin == _TEXT_FIELD:
+            place = problem.location.removeprefix(origin).removeprefix(", ")
+            field, message = origin, _omit_text_field(str(problem._replace(location=place)))
+        elif origin.startswith("spec."):
+            field, message = ".".join(filter(None, (origin, *items, problem.field))), problem.message
+        else:
+            field, message = "spec" if request.profile == DEFAULT_PROFILE else "spec.profile", str(problem)
+        causes.append(FieldError("FieldValueInvalid", field, message))
+    return errors.invalid(GROUP, KIND, name, causes)

@@ -6,16 +6,16 @@ from heapq import nsmallest
 from typing import Literal, NamedTuple
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.client.input_problems import InputProblem, InputProblemsError
 from kube32_sim.features.preview.warnings import PreviewWarning
-from kube32_sim.options import CommandError
 
 # One response holds at most this many results, each for one pod on one node. A result takes a few hundred bytes as
 # JSON, and ten times that in memory.
 MAX_NODE_RESULTS = 250_000
 
 
-class PreviewError(CommandError):
-    """A preview cannot be computed. The message has one line per problem."""
+class PreviewError(InputProblemsError):
+    """A preview cannot be computed."""
 
 
 class Workload(NamedTuple):
@@ -179,7 +179,7 @@ class Prediction:
     """The predicted result of applying manifests.
 
     Attributes:
-        rejections: One line for each reason why the API server would reject an object.
+        rejections: Each reason why the API server would reject an object.
         failures: Problems that neither a placement nor an outcome shows, such as a hook that cannot run.
         implied_failures: Further problems, which are not printed because a pod without a node may be their cause.
         quota_rejections: Number of `rejections` that are due to an exceeded ResourceQuota.
@@ -188,7 +188,7 @@ class Prediction:
     placements: Sequence[Placement]
     outcomes: Sequence[WorkloadOutcome] = ()
     warnings: Sequence[PreviewWarning] = ()
-    rejections: Sequence[str] = ()
+    rejections: Sequence[InputProblem] = ()
     failures: Sequence[str] = ()
     implied_failures: Sequence[str] = ()
     quota_rejections: int = 0
@@ -210,7 +210,7 @@ class Prediction:
 
     def list_all_problems(self) -> list[str]:
         """Return every reason why the answer is no, for the command and the dashboard alike. A yes has none."""
-        return [*self.rejections, *self.list_problems()]
+        return [*map(str, self.rejections), *self.list_problems()]
 
 
 def select_best_nodes(nodes: Iterable[str], scores: Mapping[str, int], selected: str, limit: int) -> list[str]:

@@ -191,7 +191,7 @@ def test_cli_is_exempt_from_scenario_that_fails_all_requests(faults: RunCommand,
         (json.dumps(scenario(rule(bogus=1))), 'unknown field "spec.rules[0].bogus"'),
         (json.dumps(scenario(rule(probability=2))), "spec.rules[0].probability: Invalid value: 2"),
         (json.dumps({**scenario(rule()), "kind": "Pod"}), "Pod"),
-        ("spec: [", "yaml: line 2"),
+        ("spec: [", "yaml: line 1"),
         ("", "the file must contain an object"),
         (
             "metadata: {name: flaky}\nspec: {rules: []}",
@@ -237,7 +237,7 @@ def test_set_reports_malformed_json_on_one_line(tmp_path: Path, run_cli: RunComm
     assert result.exit_code == 2
     usage, stderr = result.stderr.splitlines()
     assert usage.startswith("usage: ")
-    assert "line 2: invalid JSON" in stderr
+    assert "line 1: invalid JSON" in stderr
 
 
 def test_set_reports_closed_stdin(monkeypatch: pytest.MonkeyPatch, run_cli: RunCommand) -> None:

@@ -69,7 +69,7 @@ def test_all_errors_are_reported_together(tmp_path):
     missing, broken = str(tmp_path / "missing.yaml"), write(tmp_path, "broken.yaml", "a: [")
     errors = problems(missing, broken, "https://example.com/app.yaml", "nul\0")
     assert errors[0] == f"{missing}: No such file or directory"
-    assert errors[1].startswith(f"{broken}, document 1: yaml: line 2: ")
+    assert errors[1].startswith(f"{broken}, document 1: yaml: line 1: ")
     assert errors[2].startswith("https://example.com/app.yaml: URLs are not supported; ")
     assert errors[3] == "nul\0: embedded null byte"
 

@@ -39,7 +39,7 @@ def test_invalid_command_line_is_rejected(arguments: str, message: str) -> None:
 @pytest.mark.parametrize(
     ("text", "message"),
     [
-        ("{", "yaml: line 2: did not find expected"),
+        ("{", "yaml: line 1: did not find expected"),
         ("", "the file must contain an object"),
         ("[]", "the file must contain an object"),
         ("kind: Cluster", "apiVersion must be"),

@@ -158,7 +158,7 @@ def build_document(prediction: Prediction, profile: str) -> JsonObject:
         status["problems"] = problems
     if prediction.outcomes:
         status["workloads"] = list(map(_serialize_outcome, prediction.outcomes))
-    if warnings := [*prediction.rejections, *prediction.failures, *format_warnings(prediction.warnings)]:
+    if warnings := [*map(str, prediction.rejections), *prediction.failures, *format_warnings(prediction.warnings)]:
         status["warnings"] = list(dict.fromkeys(warnings))
     return {
         "apiVersion": "sim.kube32.io/v1alpha1",

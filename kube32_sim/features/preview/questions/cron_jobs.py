@@ -106,7 +106,7 @@ def _list_problems(prediction: Prediction, job: Manifest) -> list[str]:
     failing = [item for item in prediction.placements if item.pod.workload == workload and not item.would_run]
     reasons = [item.note or item.message for item in failing[:1]]
     failures = (failure.removeprefix(f"{workload.display_name}: ") for failure in prediction.failures)
-    return [*prediction.rejections, *reasons, *failures]
+    return [*map(str, prediction.rejections), *reasons, *failures]
 
 
 def _estimates_room_for(warning: PreviewWarning, keys: Container[str]) -> bool:

@@ -14,6 +14,7 @@ from kube32_sim.apimachinery.quantity import QuantityError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import has_simulated_kubelet, list_constant_resources, reports_free_resources
 from kube32_sim.apis.core.pod.state import is_finished
+from kube32_sim.client.input_problems import InputProblem
 from kube32_sim.features.preview.results import CandidatePod, Placement, PreviewError
 from kube32_sim.features.preview.scheduling.boards import is_running
 from kube32_sim.features.preview.scheduling.dry_run import BoundPod, DryRunScheduler
@@ -72,7 +73,7 @@ def load_kestrel(state: ClusterState, candidates: Sequence[CandidatePod]) -> Dry
         f"{item.objects[0]}: {item.get_field('problem')}" for item in state.warnings if item.kind is Kind.INVALID_FIELD
     )
     if unreadable := [text for text in invalid if text.endswith(UNKNOWN_SUFFIX_MSG) and " (Node " in text]:
-        raise PreviewError("\n".join(unreadable))
+        raise PreviewError(*unreadable)
     algorithm = KestrelAlgorithm(state.firmware, strict=state.is_strict)
     translate = partial(translate_pod, overhead=algorithm.overhead)
     translated_nodes = [translate_node(node) for node in state.nodes]
@@ -84,17 +85,19 @@ def load_kestrel(state: ClusterState, candidates: Sequence[CandidatePod]) -> Dry
     boards = {get_name(node): node for node in state.nodes if reports_free_resources(node)}
     nodes = {node.name: node for node, _ in translated_nodes}
     users = _find_pod_per_topology(new, bound)
-    lines = [f"node {node.name}: {problem}" for node, problems in translated_nodes for problem in problems]
+    lines = [
+        InputProblem(f"node {node.name}", str(problem)) for node, problems in translated_nodes for problem in problems
+    ]
     lines += [
-        _format_problem(pod, problem, problem.remedy)
+        _locate_problem(pod, problem, problem.remedy)
         for pod in new
         for problem in _validate_candidate(pod, nodes, boards)
     ]
     distinct_pods = {pod.translation.spec.labels: pod.obj for pod in new}.values()
-    lines += [_format_problem(pod, problem) for pod in bound for problem in _validate_bound_pod(pod, distinct_pods)]
-    lines += _validate_topology(state.nodes, users)
+    lines += [_locate_problem(pod, problem) for pod in bound for problem in _validate_bound_pod(pod, distinct_pods)]
+    lines += [InputProblem("", text) for text in _validate_topology(state.nodes, users)]
     if lines:
-        raise PreviewError("\n".join(dict.fromkeys(lines)))
+        raise PreviewError(*dict.fromkeys(lines))
     reported = _group_reported_pods(boards, bound)
     _credit_reported_pods(nodes, boards, reported)
     hardware = _read_idle_hardware(algorithm.model, boards, reported)
@@ -114,7 +117,7 @@ def load_kestrel(state: ClusterState, candidates: Sequence[CandidatePod]) -> Dry
                 warnings.add(
                     Kind.INVALID_OBJECT,
                     host.name,
-                    problem=_format_problem(pod, problem),
+                    problem=str(_locate_problem(pod, problem)),
                     consequence="the node is excluded",
                 )
                 reason = UNCOUNTABLE_REASON.format(f"{format_namespaced_name(pod.obj)}: {problem.field}")
@@ -235,9 +238,9 @@ def _describe_bound_pod(pod: JsonObject) -> str:
     return f"pod {format_namespaced_name(pod)} on node {pod['spec']['nodeName']}"
 
 
-def _format_problem(pod: TranslatedPod, problem: FieldProblem, remedy: str | None = None) -> str:
-    field = _map_to_manifest_path(pod, problem.field)
-    return f"{pod.source}: {field}: {problem.reason}" + (f"; {remedy}" if remedy else "")
+def _locate_problem(pod: TranslatedPod, problem: FieldProblem, remedy: str | None = None) -> InputProblem:
+    message = f"{problem.reason}; {remedy}" if remedy else problem.reason
+    return InputProblem(pod.source, message, _map_to_manifest_path(pod, problem.field))
 
 
 def _map_to_manifest_path(pod: TranslatedPod, field: str) -> str:

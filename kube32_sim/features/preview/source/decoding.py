@@ -4,7 +4,7 @@ The kinds that the scheduler and pod admission read have their own types here, b
 double the time that the preview of a single pod takes.
 """
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from copy import deepcopy
 from difflib import get_close_matches
 from typing import Any
@@ -27,6 +27,7 @@ from kube32_sim.apis.core import strategy as core
 from kube32_sim.apis.core.pod import strategy as pods
 from kube32_sim.apis.core.pod.prepare import unmerge_label_keys
 from kube32_sim.apis.kube32_strategies import KUBE32_STRATEGIES
+from kube32_sim.client.input_problems import InputProblem
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.results import PreviewError
 from kube32_sim.features.preview.source.kinds import CLUSTER_SCOPED_KINDS, SCHEDULING_KINDS, is_custom_group
@@ -100,7 +101,7 @@ def decode_strictly(
     obj, unknown = _decode(manifest, resource_type, warnings, lenient=lenient)
     if unknown:
         messages = dict.fromkeys(map(field_validation.format_unknown_field, unknown))
-        raise _build_preview_error(manifest.display_name, messages)
+        raise PreviewError(*(InputProblem(manifest.display_name, message) for message in messages))
     return obj
 
 
@@ -120,7 +121,7 @@ def decode_existing(manifest: Manifest, resource_type: ResourceType, warnings: W
     identity = {key: metadata[key] for key in ("name", "namespace") if key in metadata}
     field_errors = collect_field_errors(lambda: validate_metadata(identity, resource_type))
     if field_errors:
-        raise _build_preview_error(manifest.display_name, map(str, field_errors))
+        raise PreviewError(*(InputProblem(manifest.display_name, each.message, each.field) for each in field_errors))
     # Apply kube32's defaults, which do not copy a pod's limits to its requests. If the pod comes from a server that
     # does copy them, it already has those requests.
     (KUBE32_STRATEGIES[POD.group_resource] if resource_type is POD else resource_type.strategy).set_defaults(obj)
@@ -131,10 +132,6 @@ def decode_existing(manifest: Manifest, resource_type: ResourceType, warnings: W
     return obj
 
 
-def _build_preview_error(title: str, messages: Iterable[str]) -> PreviewError:
-    return PreviewError("\n".join(f"{title}: {text}" for text in messages))
-
-
 def _decode(
     manifest: Manifest, resource_type: ResourceType, warnings: Warnings, *, lenient: bool
 ) -> tuple[JsonObject, Sequence[str]]:
@@ -143,20 +140,21 @@ def _decode(
     try:
         result = decode_value(manifest.obj, resource_type.schema, lenient=lenient, warnings=messages)
     except DecodeError as error:
-        raise _build_preview_error(manifest.display_name, _describe_decode_error(error, manifest.obj)) from None
+        raise PreviewError(*_list_decode_problems(manifest, error)) from None
     for message in messages:
         warnings.add(Kind.INVALID_FIELD, manifest.display_name, problem=message)
     return result
 
 
-def _describe_decode_error(error: DecodeError, obj: JsonObject) -> dict[str, None]:
-    """Return the messages for a decode error, adding the field paths that Go's quantity errors omit."""
-    messages = dict.fromkeys(_find_invalid_quantities(obj))
-    return messages if messages and isinstance(error.__cause__, quantity.QuantityError) else {str(error): None}
+def _list_decode_problems(manifest: Manifest, error: DecodeError) -> list[InputProblem]:
+    """Return the problems behind a decode error, with the field paths that Go's quantity errors omit."""
+    is_quantity = isinstance(error.__cause__, quantity.QuantityError)
+    invalid = list(_find_invalid_quantities(manifest.obj)) if is_quantity else []
+    return [InputProblem(manifest.display_name, message, path) for path, message in invalid or [("", str(error))]]
 
 
-def _find_invalid_quantities(obj: JsonObject) -> Iterator[str]:
-    """Yield an error with the field path for each invalid resource quantity in a pod spec."""
+def _find_invalid_quantities(obj: JsonObject) -> Iterator[tuple[str, str]]:
+    """Yield the field path and the error of each invalid resource quantity in a pod spec."""
     path = "spec" if obj["kind"] == "Pod" else "spec.template.spec"
     spec = get_nested(obj, path)
     for kind in ("containers", "initContainers"):
@@ -168,7 +166,7 @@ def _find_invalid_quantities(obj: JsonObject) -> Iterator[str]:
     yield from _find_invalid_amounts(get_nested(spec, "resources"), f"{path}.resources")
 
 
-def _find_invalid_amounts(resources: Any, path: str) -> Iterator[str]:
+def _find_invalid_amounts(resources: Any, path: str) -> Iterator[tuple[str, str]]:
     for kind in ("requests", "limits", "overhead"):
         amounts = get_nested(resources, kind)
         for name, amount in amounts.items() if isinstance(amounts, dict) else ():
@@ -176,4 +174,4 @@ def _find_invalid_amounts(resources: Any, path: str) -> Iterator[str]:
                 if amount is not None:
                     normalize_quantity(amount)
             except ValueError as error:
-                yield f"{path}.{kind}.{name}: {error}"
+                yield f"{path}.{kind}.{name}", str(error)

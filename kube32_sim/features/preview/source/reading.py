@@ -378,7 +378,7 @@ def read_file(path: str) -> ClusterState:
         for manifest in contents.parse_manifests():
             collector.add(manifest)
     if collector.problems:
-        raise PreviewError("\n".join(collector.problems))
+        raise PreviewError(*collector.problems)
     nodes = collector.objects.pop("Node", [])
     if not nodes:
         raise PreviewError(f"{path}: the file contains no Node objects")

@@ -243,8 +243,8 @@ async def test_invalid_spec_is_rejected_with_field_path(
 
 
 async def test_names_that_mimic_error_syntax_are_rejected(cluster: Engine) -> None:
-    for name in ("a (Pod b): spec.x: y", "a\nspec.pods[7]: b", "\x1b[2J"):
-        assert await preview_errors(cluster, pods=[pod(name, requests=SMALL)])
+    for name in ("a (Pod b): spec.x: y", "a\nspec.pods[7]: b", "a, items[3]", "\x1b[2J"):
+        assert set(await preview_errors(cluster, pods=[pod(name, requests=SMALL)])) == {"spec.pods[0].metadata.name"}
 
 
 async def test_node_result_limit_caps_pod_count(cluster: Engine, monkeypatch: pytest.MonkeyPatch) -> None:

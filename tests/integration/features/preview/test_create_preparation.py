@@ -56,7 +56,7 @@ async def test_preview_rejects_a_new_pod_whose_selector_repeats_a_label_key() ->
     pod = json.loads(json.dumps(POD))
     selector = pod["spec"]["topologySpreadConstraints"][0]["labelSelector"]
     selector["matchExpressions"] = [{"key": "version", "operator": "In", "values": ["1"]}]
-    (rejection,) = (await simulate(ClusterState([], []), to_manifests(pod))).rejections
+    (rejection,) = map(str, (await simulate(ClusterState([], []), to_manifests(pod))).rejections)
     assert "exists in both matchLabelKeys and labelSelector" in rejection
 
 

@@ -22,6 +22,7 @@ from kube32_sim.apimachinery.users import ADMIN
 from kube32_sim.apis.apiextensions.decoding import decode_custom_resource
 from kube32_sim.apis.builtin import get_deprecation_warning
 from kube32_sim.apiserver.registry.field_manager import format_last_applied
+from kube32_sim.client.input_problems import InputProblem
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.boards.hints import uses_hardware
 from kube32_sim.features.preview.cluster_copy.admission import translate_project_selector
@@ -121,7 +122,7 @@ class Applier:
 
     Attributes:
         applied: Each accepted manifest, with its object as it was stored.
-        rejections: One line per problem.
+        rejections: Why the other manifests were not accepted.
         quota_rejections: Number of `rejections` that are due to an exceeded ResourceQuota.
     """
 
@@ -138,7 +139,7 @@ class Applier:
             warn=lambda resource_type, name, texts: self._received_warnings.extend(texts),
         )
         self.applied: list[tuple[Manifest, JsonObject]] = []
-        self.rejections: list[str] = []
+        self.rejections: list[InputProblem] = []
         self.quota_rejections = 0
 
     def find_type(self, manifest: Manifest) -> ResourceType | None:
@@ -190,9 +191,9 @@ class Applier:
             try:
                 await self._apply(manifest)
             except PreviewError as error:
-                self.rejections += str(error).split("\n")
+                self.rejections += error.problems
             except ApiError as error:
-                self.rejections += [f"{manifest.display_name}: {text}" for text in _describe_error(error)]
+                self.rejections += _list_problems(manifest, error)
                 self.quota_rejections += error.denied_by == "quota"
             self._report_server_warnings(manifest)
             if in_turn and is_workload(manifest):
@@ -214,7 +215,8 @@ class Applier:
     async def _apply(self, manifest: Manifest) -> None:
         resource_type = self.find_type(manifest)
         if resource_type is None and self._has_board_api and is_custom_group(manifest.group):
-            raise PreviewError(f"{manifest.display_name}: kube32 does not serve the API group {manifest.group}")
+            message = f"kube32 does not serve the API group {manifest.group}"
+            raise PreviewError(InputProblem(manifest.display_name, message))
         api_service = self._cluster.store.get(API_SERVICES, f"{manifest.version}.{manifest.group}")
         if resource_type is None and api_service is not None and get_nested(api_service.get_object(), "spec.service"):
             self._cluster.warnings.add(
@@ -226,7 +228,7 @@ class Applier:
         if resource_type is None:
             if is_custom_group(manifest.group) and not self._cluster.state.has_listed(CRD_KIND):
                 return
-            raise PreviewError(f"{manifest.display_name}: {describe_unknown_kind(manifest)}")
+            raise PreviewError(InputProblem(manifest.display_name, describe_unknown_kind(manifest)))
         await self._write(manifest, resource_type)
 
     async def _write(self, manifest: Manifest, resource_type: ResourceType) -> None:
@@ -286,7 +288,9 @@ class Applier:
             content = {name: value for name, value in obj.items() if name not in ("apiVersion", "kind")}
             unknown = decode_custom_resource(orjson.loads(orjson.dumps(content)), manifest.kind, resource_type)[1]
             if unknown:
-                raise PreviewError(f"{manifest.display_name}: {field_validation.format_unknown_field(unknown[0])}")
+                raise PreviewError(
+                    InputProblem(manifest.display_name, field_validation.format_unknown_field(unknown[0]))
+                )
         if resource_type.namespaced:
             obj["metadata"]["namespace"] = manifest.namespace
         else:
@@ -354,12 +358,13 @@ def _has_any_key(value: Any, keys: frozenset[str]) -> bool:
     return isinstance(value, list) and any(_has_any_key(item, keys) for item in value)
 
 
-def _describe_error(error: ApiError) -> list[str]:
-    """Return one message for each invalid field, or else the error's message."""
+def _list_problems(manifest: Manifest, error: ApiError) -> list[InputProblem]:
+    """Return one problem for each invalid field, or else one with the error's message."""
+    title = manifest.display_name
     causes = (error.details or {}).get("causes") or ()
     if error.reason == "Invalid" and causes and all(cause.get("field") for cause in causes):
-        return list(dict.fromkeys(f"{cause['field']}: {cause['message']}" for cause in causes))
-    return [error.message]
+        return list(dict.fromkeys(InputProblem(title, cause["message"], cause["field"]) for cause in causes))
+    return [InputProblem(title, error.message)]
 
 
 def count_requested_pods(manifest: Manifest, nodes: int) -> int:
@@ -380,12 +385,11 @@ def check_manifests(manifests: Sequence[Manifest], nodes: int, max_pods: int) ->
         if is_workload(manifest) and manifest.obj["metadata"].get("name") and not list_hook_events(manifest):
             key = (manifest.kind, manifest.namespace, manifest.name)
             if key in sources:
-                raise PreviewError(f"{manifest.display_name}: duplicate of the object in {sources[key]}")
+                message = f"duplicate of the object in {sources[key]}"
+                raise PreviewError(InputProblem(manifest.display_name, message))
             sources[key] = manifest.source
     counts = [count_requested_pods(manifest, nodes) for manifest in manifests]
     if sum(counts) > max_pods:
         title = manifests[counts.index(max(counts))].display_name
-        raise PreviewError(
-            f"{title}: would create {max(counts)} pods ({sum(counts)} in all manifests), "
-            f"but a preview is limited to {max_pods}"
-        )
+        message = f"would create {max(counts)} pods ({sum(counts)} in all manifests)"
+        raise PreviewError(InputProblem(title, f"{message}, but a preview is limited to {max_pods}"))

@@ -332,4 +332,8 @@ def _count_endless_preemptors(cluster: ClusterCopy) -> int:
 
 def _list_other_problems(prediction: Prediction) -> set[str]:
     """Return the problems of a prediction other than its pods that do not run."""
-    return {*prediction.rejections, *prediction.failures, *(item.name for item in prediction.outcomes if item.stuck)}
+    return {
+        *map(str, prediction.rejections),
+        *prediction.failures,
+        *(item.name for item in prediction.outcomes if item.stuck),
+    }

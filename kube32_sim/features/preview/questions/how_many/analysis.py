@@ -95,7 +95,7 @@ class CapacityAnalysis:
         supporting = [item for item in manifests if not _is_counted(item)]
         others = await predict(self._cluster, supporting, ApplyOptions(is_partial=True))
         if others.rejections:
-            raise PreviewError("\n".join(others.rejections))
+            raise PreviewError(*others.rejections)
         for failure in others.failures:
             self._warnings.add(Kind.POD_FAILED, (item.source for item in supporting), problem=failure)
         report_reasons(self._cluster, others.placements)
@@ -132,7 +132,7 @@ class CapacityAnalysis:
         # The count leaves out a pod that has to preempt, so the victims of such a pod would stay where they are.
         report_moved_victims(self._cluster, filter(_adds_pod, prediction.placements))
         if len(prediction.rejections) > prediction.quota_rejections:
-            raise PreviewError("\n".join(prediction.rejections))
+            raise PreviewError(*prediction.rejections)
         for failure in prediction.failures:
             name = f"{sample.kind}/{sample.name}"
             self._warnings.add(Kind.POD_FAILED, name, problem=failure.removeprefix(f"{name}: "))
@@ -142,7 +142,7 @@ class CapacityAnalysis:
         elif prediction.rejections and manifest.kind == "Pod":
             pod = CandidatePod(decode_existing(manifest, POD), source=manifest.display_name)
         else:
-            raise PreviewError("\n".join(prediction.rejections or format_warnings(prediction.warnings)))
+            raise PreviewError(*(prediction.rejections or format_warnings(prediction.warnings)))
         # Warn if existing pods of this workload are failing. `predict` could not find them, because `_scale` gives the
         # sample's workload a different name.
         workload = Workload(manifest.namespace, f"{manifest.kind}/{manifest.name}")
@@ -362,7 +362,7 @@ def _describe_limit(placements: Sequence[Placement], prediction: Prediction) -> 
     for placement in placements:
         if not _adds_pod(placement):
             return (placement.note or placement.message).removesuffix(".")
-    return next(iter((*prediction.rejections, *prediction.failures)), "no more pods would be created")
+    return next(iter((*map(str, prediction.rejections), *prediction.failures)), "no more pods would be created")
 
 
 def _is_counted(manifest: Manifest) -> bool:

@@ -114,7 +114,7 @@ async def count_needed_nodes(
     stuck_before = {pod.key for pod in list_stuck_pods(cluster)}
     outcome = await carry_out(cluster, [apply], default, EXPECTS_ROOM)
     if outcome.prediction.rejections:
-        raise PreviewError("\n".join(outcome.prediction.rejections))
+        raise PreviewError(*outcome.prediction.rejections)
     assessment = assess(cluster, [apply], outcome)
     domains = _find_domains(cluster, failures)
     templates = _list_templates(cluster, manifests, assessment, failures)
