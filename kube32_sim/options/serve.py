@@ -210,7 +210,7 @@ class ServeOptions(OptionSet):
     ).field()
     firmware: str | None = Option(
         Choice(tuple(FIRMWARES)),
-        help="Version of kube32 to simulate: baseline, from before its first release, 0.1 or 0.2.",
+        help=f"Version of kube32 to simulate: {', '.join(FIRMWARES)}. The baseline is from before its first release.",
         default_text="the firmware of an existing store or of --snapshot, or else baseline",
         section=Section.SIMULATION,
         common=True,

@@ -1,1 +1,1 @@
-"""The controllers and helpers that both profiles use."""
+"""The controllers and helpers that every cluster uses."""

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Literal
 
+from kube32_sim.options import FIRMWARES
 from tests.conformance.kube32 import scenarios
 from tests.conformance.kube32.server import Server, Setup
 
@@ -15,7 +16,7 @@ type Play = Callable[[Server], None]
 MODES: tuple[Mode, ...] = ("default", "strict")
 STRICT_ONLY: tuple[Mode, ...] = ("strict",)
 BEFORE_0_2 = ("baseline", "0.1")
-SINCE_0_2 = ("0.2",)
+SINCE_0_2 = tuple(name for name in FIRMWARES if name not in BEFORE_0_2)
 _DEFAULT_SETUP = Setup()
 
 

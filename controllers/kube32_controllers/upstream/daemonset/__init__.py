@@ -1,4 +1,4 @@
-"""The DaemonSet controller of the `kubernetes` profile.
+"""Kubernetes' DaemonSet controller, which firmware 0.2 runs too.
 
 Follows `pkg/controller/daemon` of Kubernetes 1.36.
 """
