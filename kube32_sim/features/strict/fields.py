@@ -163,7 +163,7 @@ _SELECTOR = IGNORED.until(_has_workloads)
 AVAILABILITY = Field("decides only the Available condition, and not how pods are replaced", When.IN_REQUEST).until(
     _has_workloads
 )
-_REFUSED = Field("refused", other_warning="see `refusals.py`")
+_REFUSED = Field("refused", other_warning="yes, and an error in strict mode")  # `refusals.py` has the rules.
 _JOB_POLICY = _SCHEDULING.until(_refuses_fields, _REFUSED)
 
 _SKIPPED_VOLUME = Field(

@@ -2,15 +2,17 @@
 
 import argparse
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import Any
 
+from kube32_sim.apimachinery.group_resources import JOBS, PODS
 from kube32_sim.apimachinery.schema import get_all_definitions
+from kube32_sim.apimachinery.types import GroupResource
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apis.sim import API_VERSION, PREFIX
 from kube32_sim.cli.arguments import COMMANDS, build_parser
 from kube32_sim.cli.arguments.parser import SERVER_LOOKUP_HELP
-from kube32_sim.features.strict.fields import FIELDS, POD_SPEC, Field, When, resolve_fields
+from kube32_sim.features.strict.fields import Field, Table, When, get_fields
 from kube32_sim.options import FIRMWARES
 from tests.support.documents import markdown_table
 from tests.support.fields import flatten
@@ -191,29 +193,50 @@ def _type_name(schema: dict[str, Any], reference: str) -> str:
 
 
 def list_field_tables() -> Iterator[tuple[list[str], list[list[str]]]]:
-    """Yield the header and the rows of each table that says what a board does with the fields of a kind."""
-    pod = flatten(POD_SPEC)
-    sections = {
+    """Yield the header and the rows of each table that says what a board does with fields.
+
+    Each kind has a table for release 0.2. A last table has the fields that older firmware treats differently.
+    """
+    latest = _split_by_subject(get_fields(FIRMWARES["0.2"]))
+    for subject, fields in latest.items():
+        yield [f"Field of {subject}", "In 0.2", "Warning"], _group_fields(fields)
+
+    older_rows = []
+    for subject, fields in _split_by_subject(get_fields(FIRMWARES["0.1"])).items():
+        # A field of a template is missing from the newer table if it has become like that of a pod.
+        changed = {
+            path: field
+            for path, field in fields.items()
+            if path not in latest[subject] or latest[subject][path].effect != field.effect
+        }
+        older_rows += [[_capitalize(subject), *row] for row in _group_fields(changed)]
+    yield ["In", "Field", "Before 0.2", "Warning"], older_rows
+
+
+def _split_by_subject(tables: Mapping[GroupResource, Table]) -> dict[str, dict[str, Field]]:
+    """Return the fields of each subject, such as "a container", by their paths within it."""
+    pod = _strip_prefix(flatten(tables[PODS]), "spec.")
+    subjects = {
         "a pod's `spec`": {path: field for path, field in pod.items() if "." not in path},
         "a container": _strip_prefix(pod, "containers."),
         "a volume": _strip_prefix(pod, "volumes."),
     }
+    # A template's fields are listed only where they differ from those of a pod or a Job.
+    templates = {f"template.spec.{path}": field for path, field in pod.items()}
+    templates |= {f"jobTemplate.{path}": field for path, field in flatten(tables[JOBS]).items()}
     types = build_builtin_table()
-    for resource, table in FIELDS.items():
+    for resource, table in tables.items():
         kind = types.get_by_group_resource(resource).kind
         subject = f"an {kind}" if kind.startswith("I") else f"a {kind}"
         fields = flatten(table)
         if "spec" not in table:
-            sections[subject] = fields
+            subjects[subject] = fields
         elif kind != "Pod":
-            # A template's fields are listed only where they differ from those of a pod.
-            template = {f"template.spec.{path}": field for path, field in pod.items()}
             spec = _strip_prefix(fields, "spec.")
-            sections[f"{subject}'s `spec`"] = {
-                path: field for path, field in spec.items() if template.get(path) != field
+            subjects[f"{subject}'s `spec`"] = {
+                path: field for path, field in spec.items() if templates.get(path) != field
             }
-    for subject, fields in sections.items():
-        yield [f"Field of {subject}", "Before 0.2", "Warning", "In 0.2"], _group_fields(fields)
+    return subjects
 
 
 def _strip_prefix(fields: dict[str, Field], prefix: str) -> dict[str, Field]:
@@ -222,13 +245,11 @@ def _strip_prefix(fields: dict[str, Field], prefix: str) -> dict[str, Field]:
 
 def _group_fields(fields: dict[str, Field]) -> list[list[str]]:
     """Return one row for each group of fields with the same description. Those with a warning come first."""
-    groups: dict[tuple[str, str, str], list[str]] = {}
-    latest = flatten(resolve_fields(fields, FIRMWARES["0.2"]))
+    groups: dict[tuple[str, str], list[str]] = {}
     for path, field in fields.items():
         description = " ".join(f"{_capitalize(text)}." for text in (field.effect, field.remedy) if text)
-        change = "Same" if latest[path].effect == field.effect else _capitalize(latest[path].effect)
         warning = _capitalize(field.other_warning) or WARNING_TIMES[field.when]
-        groups.setdefault((description, warning, change), []).append(f"`{path}`")
+        groups.setdefault((description, warning), []).append(f"`{path}`")
     rows = [[", ".join(names), *cells] for cells, names in groups.items()]
     return sorted(rows, key=lambda row: row[2] == WARNING_TIMES[When.NEVER])
 
