@@ -1,6 +1,6 @@
 """Define the versions of kube32-sim and of the Kubernetes API that it serves."""
 
-VERSION = "4.0.0"
+VERSION = "5.0.0"
 KUBERNETES_MINOR = 36  # To change it, follow the recipe in docs/contributing/maintenance.md.
 KUBERNETES_RELEASE = f"1.{KUBERNETES_MINOR}"
 KUBERNETES = f"v{KUBERNETES_RELEASE}.0"
