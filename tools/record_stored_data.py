@@ -1,9 +1,12 @@
 """Write the stores and the snapshot that `tests/integration/storage/test_released_stores.py` opens.
 
 Run this file with a released version on the path, as `docs/contributing/maintenance.md` shows. It imports that
-version's `kube32_sim` and `tests`, and puts the version into the names of the files.
+version's `kube32_sim` and `tests`, and puts the version into the names of the files. With `--firmware-0.2`, which needs
+4.0.0 or later, it writes only a store of that firmware.
 """
 
+import argparse
+import asyncio
 import gzip
 import subprocess
 import sys
@@ -15,6 +18,7 @@ import kube32_sim
 from kube32_sim.apis.core.service_account_tokens import generate_key_pem
 from kube32_sim.testing import Kube32
 from tests.support.etcd import running_etcd
+from tests.support.firmware import stage_firmware
 from tests.support.programs import ETCD
 
 CLONE = Path(__file__).resolve().parents[1]
@@ -77,6 +81,35 @@ spec:
 """
 WIDGET = "{apiVersion: example.com/v1, kind: Widget, metadata: {name: sample}, spec: {size: 3}}"
 
+# No board of the fleet has the room for these claims, which version 4.0.0 did not check.
+WIRED_OBJECTS = """
+apiVersion: v1
+kind: Pod
+metadata: {name: led}
+spec:
+  nodeSelector: {kubernetes.io/hostname: bay-1}
+  containers: [{name: led, image: "wasm://embedded/echo", resources: {limits: {memory: 12Ki, esp32.io/gpio-4: "1"}}}]
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: {name: db}
+spec:
+  replicas: 2
+  serviceName: db
+  selector: {matchLabels: {app: db}}
+  template:
+    metadata: {labels: {app: db}}
+    spec:
+      containers:
+      - name: db
+        image: wasm://embedded/echo
+        resources: {limits: {memory: 12Ki}}
+        volumeMounts: [{name: data, mountPath: /data}]
+  volumeClaimTemplates:
+  - metadata: {name: data}
+    spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Mi}}}
+"""
+
 
 def populate(cluster: Kube32) -> None:
     cluster.apply(OBJECTS)
@@ -114,6 +147,27 @@ def record_sqlite(directory: Path, name: str, **options: Any) -> None:
     save(file, name)
 
 
+def record_firmware_0_2(directory: Path) -> None:
+    """Write a store with a pin in use, a claim in use, a kept claim, and a firmware update under way."""
+    file = directory / "release.sqlite"
+    with kube32_sim.Cluster(
+        firmware="0.2",
+        nodes=directory / "fleet.yaml",
+        clock="virtual",
+        store=f"sqlite:{file}",
+        service_account_signing_key_file=write_signing_key(directory),
+    ) as cluster:
+        cluster.apply(WIRED_OBJECTS)
+        cluster.wait_for("statefulset/db", "rollout")
+        cluster.patch("statefulset/db", {"spec": {"replicas": 1}})
+        cluster.wait_for("pod/db-1", "delete")
+        digest = asyncio.run(stage_firmware(cluster.url, "v2.0.0"))
+        rollout = {"apiVersion": "kube32.io/v1", "kind": "FirmwareRollout", "metadata": {"name": "v2"}}
+        cluster.create(rollout | {"spec": {"sha256": digest}})
+        cluster.advance(3)
+    save(file, "release")
+
+
 def record_etcd(directory: Path) -> None:
     file = directory / "etcd.backup"
     with running_etcd(directory) as etcd:
@@ -133,11 +187,17 @@ def record_yaml_snapshot(directory: Path) -> None:
 
 
 def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--firmware-0.2", dest="is_release", action="store_true")
+    arguments = parser.parse_args()
     if Path(kube32_sim.__file__).resolve().is_relative_to(CLONE):
         raise SystemExit("set PYTHONPATH to a checkout of a released version, outside this clone")
     with tempfile.TemporaryDirectory() as name:
         directory = Path(name)
         (directory / "fleet.yaml").write_text(FLEET)
+        if arguments.is_release:
+            record_firmware_0_2(directory)
+            return
         record_sqlite(directory, "fleet", nodes=directory / "fleet.yaml")
         record_sqlite(directory, "firmware", firmware="0.1")
         record_sqlite(directory, "kestrel", profile="kestrel")

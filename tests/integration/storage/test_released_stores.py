@@ -1,4 +1,4 @@
-"""Open whole the stores and the YAML snapshot that version 1.4.3 wrote with `tools/record_stored_data.py`."""
+"""Open whole the stores and the YAML snapshot that earlier versions wrote with `tools/record_stored_data.py`."""
 
 import gzip
 import json
@@ -15,14 +15,15 @@ import yaml
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.annotations import RUNS_AS, TAKEN_OVER
-from kube32_sim.client import CONFIG_MAPS, DEPLOYMENTS, NODES, PODS, Resource
+from kube32_sim.client import CONFIG_MAPS, DEPLOYMENTS, FIRMWARE_ROLLOUTS, NODES, PODS, STATEFUL_SETS, Resource
 from kube32_sim.cluster.engine import Engine
+from kube32_sim.testing import matching
 from tests.support.etcd import Etcd, run_etcdctl
 from tests.support.snapshots import load_files
 from tests.support.waiting import eventually
 
 FIXTURES = Path(__file__).parent
-FILES = {
+FILES_OF_1_4_3 = {
     "fleet": "fleet-1.4.3.sqlite",
     "firmware": "firmware-1.4.3.sqlite",
     "kestrel": "kestrel-1.4.3.sqlite",
@@ -30,6 +31,7 @@ FILES = {
     "etcd": "etcd-1.4.3.backup",
     "snapshot": "snapshot-1.4.3.yaml",
 }
+FILES = FILES_OF_1_4_3 | {"release": "release-4.0.0.sqlite"}
 
 
 class Opened(NamedTuple):
@@ -102,7 +104,7 @@ async def list_running_pods(cluster: Engine) -> set[str]:
     return {pod["metadata"]["uid"] for pod in pods if pod["status"]["phase"] == "Running"}
 
 
-@opening(*FILES)
+@opening(*FILES_OF_1_4_3)
 async def test_every_object_is_kept(opened: Opened) -> None:
     assert len(opened.written) > 150
     for written in opened.written:
@@ -116,7 +118,7 @@ async def test_every_object_is_kept(opened: Opened) -> None:
         assert select_content(json.loads(stored.raw)) == select_content(written)
 
 
-@opening(*FILES)
+@opening(*FILES_OF_1_4_3)
 async def test_objects_are_served_and_the_workload_runs_on(opened: Opened) -> None:
     cluster, client = opened.cluster, opened.cluster.client
     settings = await client.get(CONFIG_MAPS, "default", "settings")
@@ -143,6 +145,27 @@ async def test_fleet_keeps_its_boards(opened: Opened) -> None:
     assert gateway["metadata"]["labels"]["kube32.io/board"] == "generic"
     for node in (bay, gateway):
         assert {each["type"]: each["status"] for each in node["status"]["conditions"]}["Ready"] == "True"
+
+
+@opening("release")
+async def test_store_of_firmware_0_2_keeps_its_objects_and_goes_on(opened: Opened) -> None:
+    cluster, client = opened.cluster, opened.cluster.client
+    await cluster.settle()
+    assert len(opened.written) > 150
+    for written in opened.written:
+        if "renewTime" not in written.get("spec", {}) and written["metadata"]["name"] != "kubernetes":
+            stored = cluster.store.get_by_uid(written["metadata"]["uid"])
+            assert stored is not None, written
+            # Nodes and claims gain annotations.
+            assert json.loads(stored.raw) == matching(select_content(written))
+
+    await client.patch(STATEFUL_SETS, "default", "db", {"spec": {"replicas": 2}})
+    await cluster.advance("10m")
+    old_pods = {obj["metadata"]["uid"] for obj in opened.written if "containers" in obj.get("spec", {})}
+    assert len(old_pods) == 2
+    assert await list_running_pods(cluster) > old_pods
+    assert (await client.get(PODS, "default", "db-1"))["status"]["phase"] == "Running"
+    assert (await client.get(FIRMWARE_ROLLOUTS, "", "v2"))["status"]["phase"] == "Complete"
 
 
 @opening("firmware")
