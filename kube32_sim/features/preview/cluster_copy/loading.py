@@ -251,7 +251,9 @@ class StateLoader:
     def _add(self, kind: str, obj: JsonObject) -> None:
         """Add a copy of an object that has its own metadata, with the fields that every stored object has."""
         metadata = dict(obj["metadata"])
-        metadata.pop("managedFields", None)
+        # Only its managedFields show that a StatefulSet has created a claim, if an older version saved the file.
+        if kind != "PersistentVolumeClaim":
+            metadata.pop("managedFields", None)
         if not metadata.get("uid") or metadata["uid"] in self._uids:
             metadata["uid"] = self._registry.ids.generate_uid()
         self._uids.add(metadata["uid"])

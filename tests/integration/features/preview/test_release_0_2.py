@@ -339,6 +339,20 @@ def test_no_new_board_helps_a_pod_whose_claim_is_on_a_cordoned_one(run_cli):
     assert "a node-local volume ties these pods to an existing node: default/web-0" in result.stderr
 
 
+def test_stateful_set_grows_onto_a_kept_claim_from_a_file_that_has_no_origins(preview_app, run_cli, tmp_path):
+    snapshot = tmp_path / "snapshot.jsonl"
+    with Cluster(clock="virtual", firmware="0.2", nodes="generic=1") as cluster:
+        for replicas in (2, 1):
+            cluster.apply(with_claims(workload("StatefulSet", replicas)))
+            cluster.advance(10)
+        assert run_cli("snapshot", "save", str(snapshot), "--server", cluster.url).exit_code == 0
+    # Version 4.0.0 wrote no such annotation.
+    snapshot.write_text(snapshot.read_text("utf-8").replace("kube32.io/stateful-claim", "example.com/other"), "utf-8")
+    result = preview_app(with_claims(workload("StatefulSet", 2)), "--nodes", str(snapshot))
+    assert result.exit_code == 0, result.stderr
+    assert "web-1" in result.stdout
+
+
 def test_claims_need_no_storage_class(passing_preview):
     assert "StorageClass" not in passing_preview(BOARDS, [with_claims(workload("StatefulSet"))], output="wide")
 
