@@ -169,7 +169,7 @@ def _parse_yaml_stream(text: str, lines_before: int, limit_size: bool, dialect: 
             )
         except yamltext.YamlError as error:
             # For a bracket or quote that is left open, the parser blames the line after the document's last.
-            line = offset + min(error.line, part.rstrip().count(b"\n") + 1)
+            line = offset + min(error.line, part.rstrip(b"\n ").count(b"\n") + 1)
             problem = re.sub(r"^yaml: (line \d+: )?", "", str(error))
             problem += _describe_invisible_cause(part, error.line)
             yield Document(None, line, error_message=f"yaml: line {line}: {problem}")

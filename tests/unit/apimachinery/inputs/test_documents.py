@@ -63,6 +63,8 @@ def test_every_object_of_a_json_stream_is_read(text: str) -> None:
         ('{"a": 1}\n\n{"b": 1e999}', "line 3: json: cannot unmarshal number"),
         ("a: 1\n---\nb:\n\tc: 1", "line 4: .* spaces instead of tabs"),
         ("a: 1\nb:\u00a02\nc: 3", "line 3: .* no-break space"),
+        ("a: [\n\n---\nb: 2", "line 1: did not find expected node content"),
+        ("a:\n  b: c\n\t\n", "line 3: found a tab"),
         ("a: 1\nb:\u00a02", "line 2: .* no-break space"),
         ("a: 1\n---\nb: 2\n---b: 3", "line 4: invalid document separator"),
         ("----\na: 1", "line 1: invalid document separator"),
