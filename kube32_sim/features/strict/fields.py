@@ -226,7 +226,9 @@ _ROUTING = Field(
     "remove the field",
 )
 _LOAD_BALANCER = Field("kube32 has no load balancers", other_warning="for the type LoadBalancer")
-_READ_WITHOUT_DEFAULT = Field("read, but never filled in", other_warning="in strict mode, if it is missing")
+_READ_WITHOUT_DEFAULT = Field(
+    "read; if it is missing, no default is stored", other_warning="in strict mode, if it is missing"
+)
 
 _VOLUME: Table = {
     "awsElasticBlockStore": _SKIPPED_VOLUME,
@@ -349,7 +351,7 @@ POD_SPEC: Table = {
     "nodeName": READ,
     "nodeSelector": READ,
     "os": IGNORED,
-    "overhead": Field("set and counted only since release 0.1.0"),
+    "overhead": Field("set by the server and counted by the scheduler, in every release"),
     "preemptionPolicy": _SCHEDULING.with_default("PreemptLowerPriority"),
     "priority": _SCHEDULING.unless(0),
     "priorityClassName": _SCHEDULING,
