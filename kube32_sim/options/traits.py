@@ -19,7 +19,8 @@ class Capability(Enum):
         LOAD_BALANCERS: A Service of the type LoadBalancer gets an address.
         SERVICE_CIDRS: A ServiceCIDR becomes ready, and stays while its addresses are in use.
         REPLICATION_CONTROLLERS: A ReplicationController gets its pods.
-        PERSISTENT_VOLUMES: Claims are bound to PersistentVolumes, which StorageClasses provision.
+        PERSISTENT_VOLUMES: Claims are bound to PersistentVolumes, which StorageClasses provision. This is the
+            alternative to a scheduler that `binds_local_claims`, so no system should have both.
         CERTIFICATES: CertificateSigningRequests are approved, signed and cleaned up.
         POD_CREDENTIALS: A pod mounts a token and the CA. It does not wait for a Secret that its chart would make.
         NODE_TTL: A Node tells its kubelet how long to cache ConfigMaps and Secrets.
