@@ -65,6 +65,10 @@ class ReplicaSetController(PodSetController):
             if item["spec"]["replicas"] or lister.select_owned(PODS, item["metadata"]["uid"])
         ]
 
+    def get_backoff_ends(self, key: str) -> dict[str, float]:
+        """Return `Backoffs.get_ends` for one workload."""
+        return self._backoffs[key].get_ends() if key in self._backoffs else {}
+
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         owner = get_workload(self.resource, key, lister)
         if owner is None:

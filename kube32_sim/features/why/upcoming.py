@@ -12,18 +12,21 @@ from typing import Protocol
 from kube32_controllers.common.node_monitor import NodeMonitorBase, is_marked_unknown, is_self_reported
 from kube32_controllers.kube32.firmware_rollout import FirmwareRolloutController
 from kube32_controllers.kube32.node_lifecycle import NodeLifecycleController
+from kube32_controllers.upstream.daemonset.controller import DaemonSetController
 from kube32_controllers.upstream.job.controller import UpstreamJobController
 from kube32_controllers.upstream.node_lifecycle import NodeTaintController, TaintEvictionController
+from kube32_controllers.upstream.replicaset import ReplicaSetController
+from kube32_controllers.upstream.statefulset.controller import StatefulSetController
 
 from kube32_sim.apimachinery.clock.timestamps import MAX_TIME, format_rfc3339, format_rfc3339_micro, parse_time
 from kube32_sim.apimachinery.group_resources import JOBS, NODES
-from kube32_sim.apimachinery.meta import get_name
+from kube32_sim.apimachinery.meta import get_controller_of, get_name
 from kube32_sim.apimachinery.output.commands import Commands
 from kube32_sim.apimachinery.output.terminal import format_noun_and_names
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, is_node_ready
-from kube32_sim.apis.core.pod.state import is_terminating
+from kube32_sim.apis.core.pod.state import is_finished, is_terminating
 from kube32_sim.apis.core.taints import NO_EXECUTE, UNREACHABLE
 from kube32_sim.apis.sim.annotations import get_fault_period, get_node_fault, get_reconnect_time
 from kube32_sim.client.runtime.controller import Controller
@@ -33,6 +36,11 @@ from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import StoredObject
 
 _Entry = tuple[float, str]  # a Unix time, and a line that says what happens then
+_BACKOFF_CONTROLLERS: dict[str, type[DaemonSetController | ReplicaSetController | StatefulSetController]] = {
+    "DaemonSet": DaemonSetController,
+    "ReplicaSet": ReplicaSetController,
+    "StatefulSet": StatefulSetController,
+}
 
 
 class Controllers(Protocol):
@@ -73,6 +81,7 @@ class Forecast:
         """Return a line for each thing that is due for the objects, earliest first. Only `nodes` cause evictions."""
         entries = [entry for pod in pods for entry in self._iter_container_backoffs(pod)]
         entries += (entry for job in jobs for entry in self._iter_job_backoffs(job))
+        entries += self._iter_replacement_backoffs(pods)
         pods_by_node: dict[str, list[JsonObject]] = {}
         for pod in pods:
             pods_by_node.setdefault(pod["spec"].get("nodeName", ""), []).append(pod)
@@ -125,7 +134,7 @@ class Forecast:
             return
         for stored in self._store.list(NODES):
             # The dashboard asks as often as every second, so avoid decoding the healthy nodes.
-            if monitor.has_observed(stored.name) and not monitor.renews_routinely(stored.name):
+            if not monitor.renews_routinely(stored.name) and monitor.has_observed(stored.name):
                 yield self._build_node_forecast(stored, monitor)
 
     def _build_node_forecast(self, stored: StoredObject, monitor: NodeMonitorBase) -> JsonObject | None:
@@ -262,6 +271,21 @@ class Forecast:
             time = controller.get_backoff_end(job, list_pods(self._store, "Job", stored), self._now)
             if time < inf:
                 yield time, f"the back-off of job {get_name(job)} ends {self._format_time(time)}"
+
+    def _iter_replacement_backoffs(self, pods: Iterable[JsonObject]) -> Iterator[_Entry]:
+        """Yield an entry for each finished pod that its controller keeps for a while, before it replaces the pod."""
+        names_by_owner: dict[tuple[str, str, str], dict[str, str]] = {}  # the pods' names, by UID
+        for pod in filter(is_finished, pods):
+            if (owner := get_controller_of(pod)) and owner["kind"] in _BACKOFF_CONTROLLERS:
+                names = names_by_owner.setdefault((owner["kind"], pod["metadata"]["namespace"], owner["name"]), {})
+                names[pod["metadata"]["uid"]] = get_name(pod)
+        for (kind, namespace, name), names in names_by_owner.items():
+            controller = self._controllers.find_controller(_BACKOFF_CONTROLLERS[kind])
+            ends = controller.get_backoff_ends(f"{namespace}/{name}") if controller is not None else {}
+            for uid, time in ends.items():
+                if uid in names and time > self._now:
+                    subject = f"{kind.lower()} {name} after pod {names[uid]}"
+                    yield time, f"the back-off of {subject} ends {self._format_time(time)}"
 
     def _format_time(self, time: float) -> str:
         return f"at {format_rfc3339(time)} (in {format_duration(max(0, round(time - self._now)))})"

@@ -50,6 +50,10 @@ class Backoffs[Place: Hashable]:
             delay = self._latest[place] = _Delay(finished[0].uid, seconds, now + seconds)
         return delay.end if now < delay.end else None
 
+    def get_ends(self) -> dict[str, float]:
+        """Return the Unix time at which each place's latest delay ends, by the UID of the pod that caused it."""
+        return {delay.pod_uid: delay.end for delay in self._latest.values()}
+
     def retain(self, is_failing: Callable[[Place], bool]) -> None:
         """Forget all other places, so that their next delay is the first again."""
         self._latest = {place: delay for place, delay in self._latest.items() if is_failing(place)}

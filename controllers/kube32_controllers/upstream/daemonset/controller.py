@@ -353,6 +353,10 @@ class DaemonSetController(PodSetController):
             return ()
         return super().map_to_keys(resource, obj, lister)
 
+    def get_backoff_ends(self, key: str) -> dict[str, float]:
+        """Return `Backoffs.get_ends` for one workload."""
+        return self._backoffs[key].held.get_ends() if key in self._backoffs else {}
+
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         namespace, _, name = key.partition("/")
         owner = lister.get(DAEMONSETS, namespace, name)

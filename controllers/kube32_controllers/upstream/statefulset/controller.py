@@ -89,6 +89,10 @@ class StatefulSetController(PodSetController):
                     yield f"{namespace}/{name}"
                 name = name.partition("-")[2]
 
+    def get_backoff_ends(self, key: str) -> dict[str, float]:
+        """Return `Backoffs.get_ends` for one workload."""
+        return self._backoffs[key].get_ends() if key in self._backoffs else {}
+
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         owner = get_workload(STATEFUL_SETS, key, lister)
         if owner is None:
