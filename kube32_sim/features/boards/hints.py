@@ -62,13 +62,22 @@ def explain_oversized_pod(
         size = f"{format_amount(name, amount - overhead)} plus {format_amount(name, overhead)} of overhead"
     remedy = f"for Linux nodes, start the simulator with {get_linux_option(scheduler)}"
     if not traits.has_firmware or overhead or uses_hardware(spec):
-        pinned = (spec.get("nodeSelector") or {}).get(HOSTNAME_LABEL)
-        purchase = f"make its node {pinned} a larger board" if pinned else "add a larger board"
-        remedy = f"ask for less, or {purchase} with --nodes or --board-file"
+        remedy = f"ask for less, or {_describe_larger_board(spec)}"
     return (
         f"the nodes are ESP32 microcontrollers, and the {name} {field} of {size} "
         f"is more than any board has (largest: {format_amount(name, most)}); {remedy}"
     )
+
+
+def _describe_larger_board(spec: JsonObject) -> str:
+    """Say how to get a larger board that a pod could use."""
+    selector = spec.get("nodeSelector") or {}
+    if pinned := spec.get("nodeName") or selector.get(HOSTNAME_LABEL):
+        return f"make its node {pinned} a larger board with --nodes or --board-file"
+    remedy = "add a larger board with --nodes or --board-file"
+    if get_nested(spec, "affinity.nodeAffinity.requiredDuringSchedulingIgnoredDuringExecution"):
+        return f"{remedy}, and let the pod's node affinity allow it"
+    return f"{remedy}, and let the pod's nodeSelector allow it" if selector else remedy
 
 
 def collect_hints(

@@ -151,7 +151,7 @@ class PodDiagnoser:
 
     def _diagnose_unscheduled(self, pod: JsonObject) -> Problem:
         status = pod.get("status") or {}
-        message = get_scheduled_condition(pod).get("message") or "not scheduled yet"
+        message = get_scheduling_message(pod) or "not scheduled yet"
         cause = ""
         node = self._read_node(get_pinned_node(pod))
         if node and (mismatch := self._describe_hostname_mismatch(pod, node)):
@@ -345,6 +345,13 @@ def describe_label_values(noun: str, candidates: Sequence[Mapping[str, str]], se
     if values := sorted({format_labels(labels) for labels in found if labels}):
         return f"the {noun}s have {format_closest_names(format_labels(selector), values)}"
     return f"no {noun} has the label {' or '.join(sorted(selector))}"
+
+
+def get_scheduling_message(pod: JsonObject) -> str | None:
+    """Return why the scheduler has found no node for a pod, if it has said so."""
+    message: str = get_scheduled_condition(pod).get("message") or ""
+    # kube-scheduler appends an internal error to the message of a pod that fails before any node is tried.
+    return (message.removesuffix(" not found") if message.endswith(". not found") else message) or None
 
 
 def get_pinned_node(pod: JsonObject) -> str:

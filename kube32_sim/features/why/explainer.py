@@ -2,7 +2,8 @@
 
 import difflib
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import islice
+from functools import partial
+from itertools import filterfalse, islice
 
 from kube32_controllers.common.scheduler import Scheduler
 from kube32_controllers.common.util.unbinding import is_daemon_pod
@@ -25,7 +26,7 @@ from kube32_sim.apis.kube32.strategy import is_rollout_active
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.features.boards.hardware_reports import describe_hardware_mistakes
 from kube32_sim.features.boards.hints import describe_memory_needs
-from kube32_sim.features.why import claims, cron_runs, firmware, objects, services, workloads
+from kube32_sim.features.why import claims, cron_runs, firmware, objects, past_failures, services, workloads
 from kube32_sim.features.why.causal_chain import CausalLink, build_causal_chain, collapse_history
 from kube32_sim.features.why.diagnosis import (
     PodDiagnoser,
@@ -33,6 +34,7 @@ from kube32_sim.features.why.diagnosis import (
     describe_finalizer_wait,
     describe_unmatched_selector,
     get_pinned_node,
+    get_scheduling_message,
     reports_first_container_ready,
 )
 from kube32_sim.features.why.hardware import HardwareExplainer
@@ -54,6 +56,7 @@ from kube32_sim.storage.objects import StoredObject
 
 MAX_NODES = 200  # nodes listed for a pending pod
 MAX_SUGGESTIONS = 3  # for "did you mean"
+_FITS = "fits now; the pod is waiting for the next scheduling attempt"
 
 
 class Explainer:
@@ -100,7 +103,7 @@ class Explainer:
             "object": serialize_ref(target._replace(uid=uid), with_kind=True),
             "summary": "deleted" if stored is None else objects.summarize(store, target.kind, stored.get_object()),
             "causes": [serialize_link(link) for link in (collapse_history(links) if target.kind == "Node" else links)],
-            "notes": self._build_notices(None),
+            "notes": self._build_notices(),
         }
         if not any(item.entry.action == CREATED for item in index.list_by_uid(uid)):
             status["notes"].append(f"recorded history starts at {format_rfc3339(self._journal.complete_since)}")
@@ -156,7 +159,7 @@ class Explainer:
             if self._may_list(user, "jobs", target.namespace, "batch"):
                 status["notes"] += cron_runs.describe_earlier_failures(older)
         if self._may_list(user, "pods", target.namespace):
-            pods = [pod for owner in owners for pod in objects.list_pods(store, target.kind, owner)]
+            pods = self._list_present_pods(status, target.kind, owners)
             if target.kind == "Service":
                 status["problems"] += self._describe_service(user, stored.get_object(), pods)
             elif target.kind == "Device" and not any(map(is_ready, pods)):
@@ -175,9 +178,10 @@ class Explainer:
                 )
             elif target.kind == "DaemonSet":
                 status["notes"].append("the state of the rollout requires permission to list nodes")
-            self._add_diagnosis(status, user, [pod for pod in pods if _may_have_problem_for(target.kind, pod)])
+            # These are the causes of the scheduler's messages, which the diagnosis quotes.
             status["problems"] += self._describe_claims(user, target.namespace, pods)
             status["problems"] += describe_missing_modules(pods, self._firmware)
+            self._add_diagnosis(status, user, [pod for pod in pods if _may_have_problem_for(target.kind, pod)])
             if self._may_list(user, "nodes"):
                 status["problems"] += self._describe_priorities(user, pods)
                 if pod := next(filter(self._is_pending, pods), None):  # The other replicas lack the same.
@@ -190,15 +194,34 @@ class Explainer:
             status["notes"].append("the state of the pods requires permission to list pods")
         self._add_forecast(status, user, target.kind, stored.get_object(), pods)
         status["problems"] += objects.describe_conditions(target.kind, stored.get_object())
-        status["problems"] += self._describe_events(user, target, stored, dependents)
+        self._add_events(status, user, target, stored, dependents)
         status["hints"] = list(islice(self._iter_hints(status, user, target.kind, stored.get_object(), pods), 1))
 
-    def _describe_events(
-        self, user: User, target: ObjectRef, stored: StoredObject, dependents: Iterable[StoredObject]
-    ) -> list[str]:
+    def _list_present_pods(self, status: JsonObject, kind: str, owners: Iterable[StoredObject]) -> list[JsonObject]:
+        """Return the pods of some objects, apart from those whose failures are past. Add a note about the latter."""
+        store = self._registry.store
+        past = past_failures.PastFailures(store)
+        present: list[JsonObject] = []
+        earlier: list[JsonObject] = []
+        for owner in owners:
+            for pod in objects.list_pods(store, kind, owner):
+                (earlier if past.includes_pod(pod) else present).append(pod)
+        status["notes"] += past_failures.describe_past_pods(earlier)
+        # The diagnosis shows the log of the first pod with each problem.
+        return past_failures.sort_latest_first(present) if kind in ("Job", "CronJob") else present
+
+    def _add_events(
+        self,
+        status: JsonObject,
+        user: User,
+        target: ObjectRef,
+        stored: StoredObject,
+        dependents: Iterable[StoredObject],
+    ) -> None:
+        """Add an object's warning Events as problems, or as notes if it has recovered since."""
         namespace = target.namespace or "default"
         if not self._may_list(user, "events", namespace):
-            return []
+            return
         # A ReplicaSet records why it cannot create a Deployment's pods. Node Events may lack the node's UID.
         uids = {item.uid for item in dependents if item.group_resource != PODS}
         events = [
@@ -206,7 +229,9 @@ class Explainer:
             for event in self._registry.store.list(EVENTS, namespace)
             if event.get_field_value("involvedObject.uid") in uids or _is_event_about(event, target.kind, stored)
         ]
-        return objects.describe_events(events)
+        is_past = partial(past_failures.is_past_event, target.kind, stored.get_object())
+        status["problems"] += objects.describe_events(list(filterfalse(is_past, events)))
+        status["notes"] += [f"earlier, {line}" for line in objects.describe_events(list(filter(is_past, events)))]
 
     def _create_hardware_explainer(self, user: User) -> HardwareExplainer | None:
         """Return an explainer for what the user may see, or None if the scheduler reads no hardware."""
@@ -335,11 +360,11 @@ class Explainer:
             status["nodes"] = nodes
         if omitted:
             status["nodesLeftOut"] = omitted
-        notices += self._build_notices(pod)
+        notices += self._build_notices()
         if not may_list and pod is not None and self._is_pending(pod):
             notices.append("per-node results require permission to list nodes")
         status["notes"] = notices
-        status["problems"] = []
+        status["problems"] = self._describe_scheduling_blocks(pod) if pod is not None else []
         if pod is not None and (pod["spec"].get("nodeName") or is_daemon_pod(pod) or is_terminating(pod)):
             problems = self._add_diagnosis(status, user, [pod])
             if problems and problems[0].reason and "deletionTimestamp" not in pod["metadata"]:
@@ -351,7 +376,7 @@ class Explainer:
             status["containers"] = [entry for entry in self._explain_containers(pod) if entry["name"] not in explained]
         elif pod is not None and may_list:
             mismatch = describe_unmatched_selector(pod["spec"], self._registry.store.list(NODES))
-            status["problems"] = [mismatch] if mismatch else []
+            status["problems"] += [mismatch] if mismatch else []
         if pod is not None:
             status["problems"] += self._describe_claims(user, target.namespace, [pod])
             status["problems"] += describe_missing_modules([pod], self._firmware)
@@ -363,6 +388,8 @@ class Explainer:
                 status["problems"] += describe_priority(self._scheduler.algorithm, pod, may_name_pods=may_name_pods)
             self._add_node_findings(status, [pod])
         if pod is not None:
+            if not status["problems"] and self._is_unschedulable(pod, nodes):
+                status["problems"].append(get_scheduling_message(pod))
             self._add_forecast(status, user, "Pod", pod, [pod])
             status["hints"] = list(islice(self._iter_hints(status, user, "Pod", pod, [pod]), 1))
         return {name: value for name, value in status.items() if value or name == "causes"}
@@ -471,22 +498,31 @@ class Explainer:
         notice = f"recorded history starts at {since}; earlier steps are inferred from the pod and its events"
         return merge_chains([*pod_links, *event_links], links), [notice]
 
-    def _build_notices(self, pod: JsonObject | None) -> list[str]:
-        notices = []
+    def _build_notices(self) -> list[str]:
         if self._registry.store.is_optimistic:
-            notices.append("each replica records only its own writes; query the leader for the most complete history")
-        spec = pod["spec"] if pod is not None else {}
-        if pod is None or spec.get("nodeName") or "deletionTimestamp" in pod["metadata"]:
-            return notices
+            return ["each replica records only its own writes; query the leader for the most complete history"]
+        return []
+
+    def _describe_scheduling_blocks(self, pod: JsonObject) -> list[str]:
+        """Return why the built-in scheduler does not even try to find a node for a pod."""
+        spec = pod["spec"]
+        if spec.get("nodeName") or is_terminating(pod):
+            return []
+        lines = []
         gates = [gate.get("name", "") for gate in spec.get("schedulingGates") or ()]
         if gates and not self._is_pending(pod):
-            notices.append(f"the pod is blocked by scheduling gates: {', '.join(gates)}")
+            lines.append(f"the pod is blocked by scheduling gates: {', '.join(gates)}")
         names = SCHEDULER_NAMES if self._scheduler is None else self._scheduler.cache.model.scheduler_names
         if spec.get("schedulerName", "") not in names and not self._is_pending(pod):
-            notices.append(f"the pod is waiting for scheduler {spec['schedulerName']} (spec.schedulerName)")
+            lines.append(f"the pod is waiting for scheduler {spec['schedulerName']} (spec.schedulerName)")
         elif self._scheduler is None:
-            notices.append("the scheduler is disabled (--controllers)")
-        return notices
+            lines.append("the scheduler is disabled (--controllers)")
+        return lines
+
+    def _is_unschedulable(self, pod: JsonObject, nodes: Sequence[JsonObject]) -> bool:
+        """Return whether the scheduler has rejected a pod, and its present results, `nodes`, do not overrule that."""
+        fits_now = any(node["reason"] == _FITS for node in nodes)
+        return self._is_pending(pod) and bool(get_scheduling_message(pod)) and not fits_now
 
     def _describe_claims(self, user: User, namespace: str, pods: Sequence[JsonObject]) -> list[str]:
         """Describe the claims that the pods without a node wait for, as far as the user may see them."""
@@ -516,8 +552,7 @@ class Explainer:
             return [], 0
         results = self._scheduler.explain_by_node(pod)
         listed = list(results.items())[:MAX_NODES]
-        fits = "fits now; the pod is waiting for the next scheduling attempt"
-        return [{"name": name, "reason": reason or fits} for name, reason in listed], len(results) - len(listed)
+        return [{"name": name, "reason": reason or _FITS} for name, reason in listed], len(results) - len(listed)
 
 
 def _may_have_problem_for(kind: str, pod: JsonObject) -> bool:

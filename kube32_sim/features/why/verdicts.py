@@ -25,6 +25,7 @@ from kube32_sim.apis.printers import get_columns
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.features.why import objects, services
 from kube32_sim.features.why.diagnosis import describe_finalizer_wait, join_details
+from kube32_sim.features.why.past_failures import PastFailures
 from kube32_sim.features.why.unknown_nodes import is_out_of_reach
 from kube32_sim.storage.objects import HeartbeatRevision, StoredObject
 
@@ -43,6 +44,7 @@ class Verdict:
         text: The reason for the tone, or "" if the headline says it all.
         done: How many of the `total` pods or endpoints serve, or how many completions a Job has reached.
         headline: The first line of `why`.
+        superseded: The names of the failed pods that the workload has made up for.
     """
 
     tone: Tone
@@ -50,6 +52,7 @@ class Verdict:
     done: int = 0
     total: int = 0
     headline: str = ""
+    superseded: tuple[str, ...] = ()
 
 
 class Judge:
@@ -73,6 +76,10 @@ class Judge:
         in_headline = verdict.headline.casefold().split(", ")
         reasons = [reason for reason in verdict.text.split(_SEPARATOR) if reason.casefold() not in in_headline]
         return replace(verdict, text=_SEPARATOR.join(reasons))
+
+    @cached_property
+    def _past_failures(self) -> PastFailures:
+        return PastFailures(self._store)
 
     @cached_property
     def _unreachable_nodes(self) -> set[str]:
@@ -109,15 +116,22 @@ class Judge:
             return self._judge_cron_job(stored)
         reasons: Counter[str] = Counter()
         unreachable = 0
+        superseded = []
         for pod in objects.list_dependents(self._store, stored) if self._may_list(PODS) else ():
             if pod.group_resource == PODS:
                 node, reason, is_serving, has_ended = pod.summarize(_read_pod)
+                if reason and has_ended and self._past_failures.includes_pod(pod.get_object()):
+                    superseded.append(pod.name)
                 # A board fails a pod that it cannot start. On a Linux node, a failed pod is usually an evicted one.
-                if reason and (not has_ended or self._is_board(node)):
+                elif reason and (not has_ended or self._is_board(node)):
                     reasons[reason] += 1
                 unreachable += is_serving and node in self._unreachable_nodes
         obj = stored.get_object()
         verdict = _judge_job(obj) if kind == "Job" else _judge_rollout(kind, obj, unreachable)
+        if superseded:
+            verdict = replace(verdict, superseded=tuple(superseded))
+        if kind == "Job" and verdict.tone == "bad" and self._past_failures.is_earlier_run(stored):
+            return replace(verdict, tone="done", text=f"An earlier run{_SEPARATOR}{verdict.text}")
         if not reasons or verdict.tone in ("good", "done"):
             return verdict
         failures = [f"{reason} ({pluralize(count, 'pod')})" for reason, count in sorted(reasons.items())]

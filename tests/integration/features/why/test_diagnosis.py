@@ -137,6 +137,43 @@ def test_pending_pod_names_only_its_own_unbound_claim(cluster: Kube32) -> None:
     ]
 
 
+def test_pending_pod_without_a_more_specific_cause_has_the_message_of_the_scheduler(cluster: Kube32) -> None:
+    status = run_pod(cluster, {"volumes": [{"name": "v", "persistentVolumeClaim": {"claimName": "data"}}]})
+    assert status["problems"] == ['0/2 nodes are available: persistentvolumeclaim "data" not found.']
+
+
+def test_workload_leads_with_its_unbound_claim(cluster: Kube32) -> None:
+    cluster.create(claim_manifest("data", storageClassName="fast"))
+    workload = deployment("web")
+    workload["spec"]["template"]["spec"]["volumes"] = [{"name": "v", "persistentVolumeClaim": {"claimName": "data"}}]
+    cluster.create(with_kind("Deployment", workload))
+    cluster.advance(5)
+    cause, consequence, *_ = explain(cluster, "Deployment", "web")["problems"]
+    assert cause.startswith("PersistentVolumeClaim data is not bound")
+    assert consequence.endswith("unbound immediate PersistentVolumeClaims.")
+
+
+def in_zone(zone: str) -> JsonObject:
+    term = {"matchExpressions": [{"key": "zone", "operator": "In", "values": [zone]}]}
+    return {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}}
+
+
+@pytest.mark.parametrize(
+    ("constraint", "remedy"),
+    [
+        ({"nodeSelector": {"kubernetes.io/hostname": "esp32-node-01"}}, "make its node esp32-node-01 a larger board"),
+        ({"nodeSelector": {"kube32.io/board": "generic"}}, "and let the pod's nodeSelector allow it"),
+        ({"affinity": in_zone("north")}, "and let the pod's node affinity allow it"),
+    ],
+)
+def test_advice_to_get_a_larger_board_respects_where_the_pod_may_run(constraint: JsonObject, remedy: str) -> None:
+    with Cluster(firmware="0.2", clock="virtual") as cluster:
+        status = run_pod(
+            cluster, with_container(resources={"requests": {"esp32.io/psram": "4Mi"}}) | constraint, seconds=5
+        )
+    assert remedy in status["hints"][0]
+
+
 def test_cron_job_has_only_the_problems_of_its_latest_run(cluster: Kube32) -> None:
     def run(script: str, seconds: int) -> JsonObject:
         template = {"spec": with_container(command=["sh", "-c", script]) | {"restartPolicy": "Never"}}

@@ -71,19 +71,19 @@ async def test_pending_pod_explanation_lists_reason_per_node(cluster: Engine, ap
 
 
 @pytest.mark.parametrize(
-    ("spec", "note"),
+    ("spec", "problem"),
     [
         ({"schedulerName": "mine"}, "the pod is waiting for scheduler mine (spec.schedulerName)"),
         ({"schedulingGates": [{"name": "a"}]}, "the pod is blocked by scheduling gates: a"),
     ],
 )
 @pytest.mark.parametrize("cluster", ["kubernetes"], indirect=True)
-async def test_explanation_notes_other_scheduler_or_scheduling_gates(
-    cluster: Engine, api: RawConnection, spec: dict[str, Any], note: str
+async def test_other_scheduler_or_scheduling_gate_is_the_problem(
+    cluster: Engine, api: RawConnection, spec: dict[str, Any], problem: str
 ) -> None:
     await cluster.client.create(PODS, "default", pod("p", spec=spec))
     status = await explain(api, "p")
-    assert status["notes"] == [note]
+    assert status["problems"] == [problem]
     assert "nodes" not in status
 
 

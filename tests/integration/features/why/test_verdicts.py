@@ -171,6 +171,7 @@ def test_verdicts_reveal_nothing_that_the_user_may_not_list(tmp_path: Path) -> N
             "done": 0,
             "total": 0,
             "headline": "",
+            "superseded": [],
         }
         assert "endpoints" not in summary
 
