@@ -2,7 +2,7 @@
 //
 // An item must match every term, and a term looks at nothing but that item:
 //
-//   WORD                         It is part of something that is known about the item.
+//   WORD, "SOME WORDS"           It is part of something that is known about the item.
 //   KEY=VALUE, KEY in (A, B)     The item has such a pair, such as a label, a taint, a condition or a pod's label.
 //   !WORD, KEY!=VALUE, KEY notin (A, B)     The opposite.
 
@@ -15,13 +15,14 @@
  */
 
 const NAME = String.raw`[\p{L}\p{N}_.:/@+\-]`;
+const QUOTED = '"[^"]*"?'; // The closing quote may not have been typed yet.
 const END = String.raw`(?=[\s,]|$)`;
 const TERM = new RegExp([
-  String.raw`(?<key>${NAME}+)(?<operator>==?|!=)(?<values>${NAME}*)${END}`,
-  String.raw`(?<key>${NAME}+)\s+(?<operator>in|notin)\s*\((?<values>(?:${NAME}|[\s,])*)\)?${END}`,
+  String.raw`(?<key>${NAME}+)(?<operator>==?|!=)(?<values>${QUOTED}|${NAME}*)${END}`,
+  String.raw`(?<key>${NAME}+)\s+(?<operator>in|notin)\s*\((?<values>(?:${NAME}|[\s,"])*)\)?${END}`,
   // These would otherwise be searched for as words, and match by chance.
   String.raw`${NAME}+\s+(?:in|notin)\s+[^\s,]+|(?:and|or|not)\s+[^\s,]+`,
-  String.raw`(?<operator>!)?\s*(?<word>${NAME}+)${END}`,
+  String.raw`(?<operator>!)?\s*(?<word>${QUOTED}|${NAME}+)${END}`,
   String.raw`[^\s,]+`,
 ].map((pattern) => String.raw`(?![\s,])(?:${pattern})`).join("|"), "gu");
 const NEGATIONS = ["!", "!=", "notin"];
@@ -34,17 +35,20 @@ const NEGATIONS = ["!", "!=", "notin"];
  * @param {(item: Item) => Subject} describe
  */
 export function applyFilter(items, text, describe) {
-  const normalized = text.toLowerCase().replace(/\bnot\s+ready\b/g, "notready").replace(/\s+(==?|!=)\s*/g, "$1");
+  const normalized = text.toLowerCase()
+    .replace(/[“”'‘’]/g, '"') // A phone's keyboard types curly quotes.
+    .replace(/\bnot\s+ready\b/g, "notready")
+    .replace(/\s+(==?|!=)\s*/g, "$1");
   const terms = [...normalized.matchAll(TERM)].map(({ 0: source, groups = {} }) => ({ source, groups }));
   if (!terms.length) return { matches: items, note: "" };
   const unclear = terms.find(({ groups }) => !groups.key && !groups.word);
   if (unclear) {
-    return { matches: [], note: `The filter does not understand "${unclear.source}". Write WORD, !WORD, KEY=VALUE, KEY!=VALUE or KEY in (A, B).` };
+    return { matches: [], note: `The filter does not understand "${unclear.source}". Write WORD, "SOME WORDS", !WORD, KEY=VALUE, KEY!=VALUE or KEY in (A, B).` };
   }
   const subjects = items.map(describe).map(({ texts, pairs, isReady }) => (
     { texts: toLowerCase(texts), pairs: toLowerCase([...texts, ...pairs, `ready=${isReady}`]), isReady }));
   const tests = terms.map(({ groups: { key, word, operator, values } }) => {
-    const test = key ? compilePair(key, values) : compileWord(word);
+    const test = key ? compilePair(key, unquote(values)) : compileWord(unquote(word));
     return (/** @type {Subject} */ subject) => test(subject) !== NEGATIONS.includes(operator);
   });
   const unknown = terms.map(({ groups }) => groups.key).find((key) => key && !subjects.some(compilePair(key, "")));
@@ -77,6 +81,11 @@ function compilePair(key, values) {
     const hasKey = value !== undefined && (name === key || name.endsWith(`/${key}`));
     return hasKey && (!values || wanted.some((start) => `${value}:`.startsWith(`${start}:`)));
   });
+}
+
+/** @param {string} text */
+function unquote(text) {
+  return text.replaceAll('"', "");
 }
 
 /** @param {string[]} texts */

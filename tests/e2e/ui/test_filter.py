@@ -11,7 +11,7 @@ NODES = {
     "a": [f"{ZONE}=south", "kube32.io/board=esp32-c3", "room=cellar", "room=cellar:NoSchedule", "app=web"],
     "b": [f"{ZONE}=south", "kube32.io/board=esp32-s3", "example.com/room=attic", "app=web-2"],
     "c": [f"{ZONE}=north", "kube32.io/board=esp32-c3", "room=attic"],
-    "d": ["node-role.kubernetes.io/control-plane="],
+    "d": ["node-role.kubernetes.io/control-plane=", "Powered off, not yet detected"],
 }
 SUBJECTS = [{"texts": texts, "pairs": ["DiskPressure=False"], "isReady": name != "c"} for name, texts in NODES.items()]
 SELECTIONS = [
@@ -40,6 +40,13 @@ SELECTIONS = [
     ("ready!=true", "c"),
     ("DiskPressure=False", "abcd"),
     ("pressure", ""),
+    ('zone="south"', "ab"),
+    ("zone!='south'", "cd"),
+    ('zone in ("north")', "c"),
+    ('"not yet detected"', "d"),
+    ("!“Powered off”", "abc"),
+    ('"powered o', "d"),
+    ('"off powered"', ""),
 ]
 
 
