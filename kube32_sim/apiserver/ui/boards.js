@@ -80,10 +80,11 @@ class Card {
     this.more = h("button", { type: "button", class: "quiet", onclick: () => this.togglePodList(), ...ROVING });
     this.places = new Places(this.pods, () => this.drawPodList());
     const title = h("h3", { id: `board-${name}` }, objectLink({ kind: "Node", name }, ROVING, name));
-    // The buttons come before everything that a fault adds to the card.
+    // All that can change its height is in the contents, which scroll.
+    const contents = h("div", { class: "contents" },
+      h("div", { class: "head" }, this.badge, this.version), this.heartbeat, this.bars, this.notes, this.pods, this.more, this.buttons.note);
     this.element = h("li", { class: "board", "aria-labelledby": title.id },
-      h("div", { class: "head" }, title, this.script, this.kind), this.buttons.element,
-      h("div", { class: "head" }, this.badge, this.version), this.heartbeat, this.bars, this.notes, this.pods, this.more);
+      h("div", { class: "head" }, title, this.script, this.kind), this.buttons.element, contents);
   }
 
   /** @param {NodeRecord} node */

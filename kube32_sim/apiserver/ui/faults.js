@@ -32,8 +32,8 @@ export class FaultButtons {
       const onclick = () => setFault(api, name, fault, verb);
       return h("button", { type: "button", title, "aria-label": `${text} ${name}`, onclick, ...attributes }, text);
     });
-    this.note = h("p", { class: "hint" });
-    this.element = h("div", { class: "actions" }, ...this.buttons, this.note);
+    this.element = h("div", { class: "actions" }, ...this.buttons);
+    this.note = h("p", { class: "hint fault-note" }); // The caller puts it where it moves no button.
   }
 
   /** @param {NodeRecord} node */
@@ -47,6 +47,7 @@ export class FaultButtons {
       button.disabled = isCurrent;
       button.hidden = needsBoard && !(node.reportsFree && node.simulated);
     }
+    this.note.hidden = this.element.hidden || !node.fault;
     setText(this.note, node.fault && `A node has one fault at a time, so another one replaces "${node.fault}".`);
   }
 }

@@ -1,13 +1,9 @@
-// Keep things where they are while someone works with the page, so that a second tap hits what the first one did.
-
-import { $, findTarget } from "./dom.js";
+// Keep the items of a list in their order while someone works with the page, so that a second tap hits what the first one did.
 
 const IDLE_MS = 10_000;
 const CHECK_INTERVAL_MS = 1000;
 
 let lastInputAt = -Infinity;
-/** @type {{element: Element, top: number} | null} The fault buttons that were pressed last, and their place in the window. */
-let pinned = null;
 
 /** The order of a list's items. */
 export class Places {
@@ -68,40 +64,4 @@ export function followInput() {
       if (document.body.dataset.connection !== "connecting") lastInputAt = performance.now();
     }, options);
   }
-  // A disabled button gets no click, and a screen reader's click comes without a pointer.
-  for (const type of ["pointerdown", "click"]) {
-    document.addEventListener(type, (event) => pin(findTarget(event, ".actions")), options);
-  }
-  // The user moves on. That includes a finger that landed on a button only to scroll.
-  for (const type of ["pointercancel", "wheel", "keydown", "popstate"]) addEventListener(type, () => pin(null), options);
-  for (const type of ["scroll", "resize"]) {
-    addEventListener(type, () => {
-      pin(pinned?.element);
-      if (!pinned) document.body.style.minHeight = ""; // Any sooner, this could move what a finger has just landed on.
-    });
-  }
-  // Both report before the browser paints. Only the second sees a card get its true height as it nears the window.
-  new MutationObserver(keepPinned).observe(document.body, { subtree: true, childList: true, attributeFilter: ["hidden"] });
-  new ResizeObserver(keepPinned).observe($("cluster"));
-}
-
-/**
- * Keep an element at its present place in the window, although the cards above it gain and lose pods.
- * @param {Element | null | undefined} element
- */
-function pin(element) {
-  pinned = element?.checkVisibility() ? { element, top: element.getBoundingClientRect().top } : null;
-  // The browser's own anchoring would choose another element, and scroll a second time.
-  document.body.style.overflowAnchor = pinned ? "none" : "";
-  // At the end of the page, the browser would have to scroll back when a card gets shorter.
-  if (pinned) document.body.style.minHeight = `${scrollY + innerHeight}px`;
-}
-
-/** This compares places in the window, and not in the document, so it does nothing if something else has scrolled already. */
-function keepPinned() {
-  if (!pinned?.element.checkVisibility()) return;
-  const shift = pinned.element.getBoundingClientRect().top - pinned.top;
-  if (Math.abs(shift) < 1) return;
-  scrollBy(0, shift);
-  pin(pinned.element); // The top of the page may have been in the way.
 }

@@ -171,7 +171,7 @@ function nodeParts({ metadata, status = {}, summary: reported }, common, { api, 
   const buttons = new FaultButtons(api, record.name);
   buttons.draw(record);
   // The buttons come before everything that a fault adds.
-  return [buttons.element, heartbeat, summary, bars, ...tagList("Taints", record.taints)];
+  return [buttons.element, buttons.note, heartbeat, summary, bars, ...tagList("Taints", record.taints)];
 }
 
 /**

@@ -44,6 +44,7 @@ export class Tiles {
     set(tile, "data-state", node.health.state);
     script.toggleAttribute("hidden", !node.scripted);
     setText(version, node.firmware?.version ?? "");
+    set(version, "title", `Firmware ${node.firmware?.version ?? "unknown"}`);
     setText(kind, describeKind(node));
     setText(badge, node.health.text);
     set(badge, "title", node.health.text);
@@ -56,7 +57,7 @@ export class Tiles {
 function createTile({ name }) {
   const title = h("h3", {}, objectLink({ kind: "Node", name }, { tabindex: "-1" }, name));
   return h("li", { class: "tile" },
-    h("div", { class: "head" }, title, createScriptTag(), h("span", { class: "version", title: "Firmware version" })),
+    h("div", { class: "head" }, title, createScriptTag(), h("span", { class: "version" })),
     h("p", { class: "kind" }),
     h("div", { class: "state" }, h("p", { class: "badge" })),
     h("div", { class: "bars" }),

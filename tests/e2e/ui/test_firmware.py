@@ -41,7 +41,7 @@ def test_boards_show_their_version_while_a_rollout_runs_and_fails(
     with running_server(tmp_path, *options) as server, closing(server.http()) as api:
         open_page(browser, server.url)
         browser.run("document.querySelector(arguments[0]).click()", f"[aria-label='Bad firmware {BAD}']")
-        note = f"{item(f'node/{BAD}')} .actions p"
+        note = f"{item(f'node/{BAD}')} .fault-note"
         browser.wait(f'document.querySelector("{note}").textContent')
         assert read_text(browser, note) == 'A node has one fault at a time, so another one replaces "bad-firmware".'
         digest = asyncio.run(stage_firmware(server.url, "v2"))

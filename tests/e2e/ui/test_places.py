@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 from contextlib import closing
+from pathlib import Path
 
 import pytest
 
@@ -17,15 +18,21 @@ from tests.e2e.ui.helpers import (
 )
 from tests.support.browser import Browser
 from tests.support.http import Http
-from tests.support.objects import container, pod
+from tests.support.objects import container, pod, workload
 from tests.support.servers import Server, running_server
 
 EMPTY = [f"generic-{number}" for number in range(1, 7)]
 BUSY = "generic-9"
+TALL = 7000  # The browser lays out only the cards that are near the window.
 MEASURE_NODES = """
     await new Promise(requestAnimationFrame);
-    const links = document.querySelectorAll(":is(#tiles h3, #map) > a");
+    const links = document.querySelectorAll(":is(#nodes h3, #map) > a");
     return [...links].map((link) => [link.dataset.ref, link.offsetLeft, link.getBoundingClientRect().top]);"""
+FAIL_FORECASTS = """
+    const realFetch = window.fetch;
+    const failure = () => Promise.resolve(new Response("", { status: 500 }));
+    window.fetch = (url, options) => (String(url).includes("nodeforecasts") ? failure() : realFetch(url, options));"""
+DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"
 
 at_each_width = pytest.mark.parametrize("width", [320, 768, 1280])
 
@@ -68,9 +75,9 @@ def test_node_that_will_lose_a_pod_is_the_first_problem(
 
 
 @at_each_width
-@pytest.mark.parametrize("view", ["tiles", "map"])
+@pytest.mark.parametrize("view", ["cards", "tiles", "map"])
 def test_faults_move_no_node(browser: Browser, server: Server, api: Http, width: int, view: str) -> None:
-    resize(browser, width)
+    resize(browser, width, TALL)
     open_page(browser, server.url, query=f"view={view}")
     wait_for_texts(browser, "#node-problems-title", ["No node has a problem"])
     before = browser.run(MEASURE_NODES)
@@ -81,6 +88,38 @@ def test_faults_move_no_node(browser: Browser, server: Server, api: Http, width:
     wait_for_text(browser, "#node-problems", "Eviction of 1 pod")
     browser.wait("document.querySelectorAll('#node-problems > [data-state=bad]').length === 7")
     assert browser.run(MEASURE_NODES) == before
+
+
+@at_each_width
+@pytest.mark.parametrize("view", ["cards", "tiles"])
+def test_new_pods_and_workloads_move_no_node(browser: Browser, tmp_path: Path, width: int, view: str) -> None:
+    resize(browser, width, TALL, mobile=True)
+    browser.execute_cdp_cmd("Emulation.setTouchEmulationEnabled", {"enabled": True})  # This makes the marks larger.
+    with (
+        running_server(tmp_path, "--nodes", "generic=6", "--clock", "virtual") as server,
+        closing(server.http()) as api,
+    ):
+        open_page(browser, server.url, query=f"view={view}")
+        before = browser.run(MEASURE_NODES)
+        for name, node, replicas in (("placed", "generic-0", 12), ("pending", "missing", 2)):
+            spec = {"nodeSelector": {"kubernetes.io/hostname": node}, "containers": [container(image=ECHO)]}
+            template = pod(name, labels={"app": name}, spec=spec)
+            api.post(DEPLOYMENTS, workload(name, replicas=replicas, template=template))
+        advance(api, "10s")
+        wait_for_texts(browser, "#total-pods, #waiting-count, #workloads-count", ["12 of 14", "2", "2"])
+        assert browser.run(MEASURE_NODES) == before
+        assert browser.run(FIND_OVERFLOW) == []
+
+
+@at_each_width
+def test_note_about_stale_data_moves_no_node(browser: Browser, server: Server, width: int) -> None:
+    resize(browser, width)
+    open_page(browser, server.url)
+    before = browser.run(MEASURE_NODES)
+    browser.run(FAIL_FORECASTS)
+    wait_for_text(browser, "#cluster > .stale-note", "Not up to date: countdowns")
+    assert browser.run(MEASURE_NODES) == before
+    assert browser.run("return document.querySelector('#cluster > .stale-note').getBoundingClientRect().top") < 667
 
 
 @at_each_width
