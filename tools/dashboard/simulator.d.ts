@@ -40,6 +40,7 @@ declare namespace Sim {
     done: number;
     total: number;
     headline: string;
+    superseded: string[];
   }
 
   interface Endpoint {

@@ -38,7 +38,8 @@ export class Hints {
     for (const pod of this.pods) {
       try {
         const { hints = [], problems = [] } = await explain(this.api, pod, signal);
-        texts.push(...[...hints, ...problems].slice(0, 1).map((text) => `${displayName(pod)}: ${text}`));
+        const additions = [...hints, ...problems].filter((text) => text !== pod.message); // The pod's row has its message.
+        texts.push(...additions.slice(0, 1).map((text) => `${displayName(pod)}: ${text}`));
       } catch (error) {
         // If the pod is gone, or the user may not create Explanations, there is nothing to add.
         if (!isRefusal(error)) throw error;

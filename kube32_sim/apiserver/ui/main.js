@@ -39,7 +39,7 @@ const nodes = new Nodes(state, api, page, clock, () => onRedraw("settings"));
 const details = new Details(state, api, page, clock);
 const heartbeats = new Heartbeats(state, api, clock);
 const devices = createDeviceList(state, api);
-const lists = [devices, createFirmwareList(state, api), createWorkloadList(api), createServiceList(api, devices)];
+const lists = [devices, createFirmwareList(state, api), createWorkloadList(state, api), createServiceList(api, devices)];
 const panels = new Panels(state, clock);
 const layout = new Layout(nodes, clock, onNavigate);
 const hints = new Hints(api);

@@ -84,6 +84,7 @@ export function podRecord(pod) {
     ready: summary.columns.Ready,
     logContainer: summary.logContainer,
     finished,
+    superseded: false, // `State` learns this from the pod's workload.
     waits,
     unsettled,
     unscheduled,
@@ -96,13 +97,15 @@ export function podRecord(pod) {
 }
 
 /**
- * Update a pod record's `shown` and `tone`, and return it. Nothing updates the status of a pod on an unreachable node.
+ * Update a pod record's `shown` and `tone`, and return it. Nothing updates the status of a pod on an unreachable node,
+ * and a failure that the pod's workload has made up for is no alarm.
  * @param {PodRecord} pod
  * @param {NodeRecord | undefined} node
  * @returns {PodRecord}
  */
 export function applyNodeState(pod, node) {
   const { shown, tone } = pod.reported;
+  if (pod.superseded && tone === "bad") return Object.assign(pod, { shown, tone: "done" });
   const stale = node?.unreachable && !pod.finished && tone !== "terminating";
   return Object.assign(pod, stale ? { shown: `Last reported ${shown}`, tone: "unknown" } : pod.reported);
 }

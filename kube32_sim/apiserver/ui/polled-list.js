@@ -32,7 +32,7 @@ export class PolledList {
    * @param {string} options.id
    * @param {Kind[]} options.kinds
    * @param {(item: Item, kind: Kind) => Summary | null} options.summarize Returns null to leave an object out.
-   * @param {(items: Item[]) => void} [options.onLoad] Receives the objects of each answer.
+   * @param {(items: Item[], kind: Kind) => void} [options.onLoad] Receives the objects of each answer.
    * @param {string} [options.group] The list is loaded only if the server has this API group.
    * @param {string} [options.emptyText] A list without it is hidden while it has no rows, unless it is denied.
    */
@@ -87,7 +87,7 @@ export class PolledList {
       const items = list?.items.filter((item) => !item.isOmitted) ?? [];
       const outcome = list?.metadata?.continue ? "truncated" : "complete";
       this.lists.set(kind, { items, outcome: list ? outcome : "unserved" });
-      this.options.onLoad?.(items);
+      this.options.onLoad?.(items, kind);
     } catch (error) {
       if (!isDenied(error)) throw error;
       this.lists.set(kind, { items: [], outcome: "denied" });

@@ -28,6 +28,8 @@ export class State {
     this.forecasts = new Map();
     /** @type {Set<string>} The names of the nodes at which a firmware rollout has failed. */
     this.givenUp = new Set();
+    /** @type {Map<string, Set<string>>} The keys of the failed pods that their workloads have made up for, by the workload's kind. */
+    this.superseded = new Map();
     /** @type {Map<string, Map<string, PodRecord>>} By node name, and then by pod key. */
     this.onNode = new Map();
     /** @type {Map<string, PodRecord>} */
@@ -114,7 +116,23 @@ export class State {
     const listNodes = (phase) => new Set(rollouts.flatMap(({ status }) => (status?.phase === phase && status.node) || []));
     const before = this.givenUp;
     this.givenUp = listNodes("Failed").difference(listNodes("Progressing"));
-    for (const name of before.symmetricDifference(this.givenUp)) {
+    this.updateNodes(before.symmetricDifference(this.givenUp));
+  }
+
+  /**
+   * @param {Kube.Workload[]} workloads
+   * @param {string} kind
+   */
+  listWorkloads(workloads, kind) {
+    const before = this.superseded.get(kind) ?? new Set();
+    const keys = new Set(workloads.flatMap(({ metadata, summary }) => summary.verdict.superseded.map((name) => `${metadata.namespace}/${name}`)));
+    this.superseded.set(kind, keys);
+    this.updateNodes(new Set([...before.symmetricDifference(keys)].map((key) => this.pods.get(key)?.node ?? "")));
+  }
+
+  /** @param {Iterable<string>} names */
+  updateNodes(names) {
+    for (const name of names) {
       const node = this.nodes.get(name);
       if (!node) continue;
       this.updateDerived(node);
@@ -127,7 +145,11 @@ export class State {
    * @param {NodeRecord} node
    */
   updateDerived(node) {
-    const pods = [...this.podsOnNode(node.name).values()].map((pod) => applyNodeState(pod, node));
+    const pods = [...this.podsOnNode(node.name).values()];
+    for (const pod of pods) {
+      pod.superseded = pod.finished && [...this.superseded.values()].some((keys) => keys.has(pod.key));
+      applyNodeState(pod, node);
+    }
     node.forecast = this.forecasts.get(node.name);
     // A Node that was only applied from a file has no kubelet at all.
     node.scripted = Boolean(node.forecast?.external && node.forecast.renewTime);
@@ -162,12 +184,7 @@ export class State {
     // A board's report counts the pods that started before it. A later edit must not make one look new, and count twice.
     if (old && !old.unsettled) pod.revision = old.revision;
     if (type !== "DELETED") this.add(pod);
-    for (const name of new Set([old?.node, pod.node])) {
-      const node = name && this.nodes.get(name);
-      if (!node) continue;
-      this.updateDerived(node);
-      this.onChange("node", name);
-    }
+    this.updateNodes(new Set([old?.node ?? "", pod.node]));
     if (old?.pending || pod.pending || !this.nodes.has(pod.node)) this.onChange("waiting");
   }
 

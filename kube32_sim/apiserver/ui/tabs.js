@@ -38,12 +38,12 @@ export async function renderEvents({ api, ref, object, signal }) {
 
 /**
  * Show the log of the container that is chosen in the menu, at first the one that the pod's summary names.
- * A node or workload offers the containers of its pods, and a CronJob those of its latest run first.
+ * A node or workload offers the containers of its pods.
  * @param {TabContext} context
  */
-export async function renderLogs({ api, ref, pods: allPods, signal }) {
-  const hasRuns = ref.kind === "CronJob";
-  const pods = hasRuns ? allPods?.toSorted((a, b) => b.created.localeCompare(a.created)) : allPods;
+export async function renderLogs({ api, ref, object, pods: allPods, signal }) {
+  const hasRuns = ref.kind === "CronJob" || ref.kind === "Job";
+  const pods = object && allPods && sortByRelevance(allPods, object);
   /** @type {Map<string, {pod: PodRecord, container: string}>} */
   const sources = new Map();
   for (const pod of pods?.slice(0, MAX_LOG_PODS) ?? []) {
@@ -68,6 +68,27 @@ export async function renderLogs({ api, ref, pods: allPods, signal }) {
   const text = applyControls(lines.slice(-MAX_LOG_LINES).join(""));
   if (!text) return [emptyNote("The log is empty.")];
   return [...(lines.length > MAX_LOG_LINES ? [emptyNote(`Showing the last ${MAX_LOG_LINES} lines.`)] : []), preformatted(text)];
+}
+
+/**
+ * Return an object's pods, beginning with the one that tells most about its present state.
+ * @param {PodRecord[]} pods
+ * @param {Kube.Viewable} object
+ */
+function sortByRelevance(pods, object) {
+  // A Job can retry within the second in which its last pod was created.
+  const latestFirst = pods.toSorted((a, b) => b.created.localeCompare(a.created) || b.revision - a.revision);
+  if (object.kind === "CronJob") return latestFirst;
+  // The records may not know this yet, and the menu keeps its first choice.
+  const superseded = new Set("summary" in object && "verdict" in object.summary ? object.summary.verdict.superseded : []);
+  const isRetrying = object.kind === "Job" && pods.some((pod) => !pod.finished);
+  /** @param {PodRecord} pod */
+  const rank = (pod) => {
+    const isPast = pod.superseded || superseded.has(pod.name) || (isRetrying && pod.finished);
+    if (isPast) return 2;
+    return pod.tone === "bad" ? 0 : 1;
+  };
+  return (object.kind === "Job" ? latestFirst : pods).toSorted((a, b) => rank(a) - rank(b));
 }
 
 /**

@@ -3,6 +3,7 @@
 /** @import { Api } from "./api.js" */
 /** @import { Kind } from "./kinds.js" */
 /** @import { Summary } from "./polled-list.js" */
+/** @import { State } from "./state.js" */
 import { PolledList } from "./polled-list.js";
 
 /** @type {Kind[]} */
@@ -21,9 +22,13 @@ export function createServiceList(api, deviceList) {
   return new PolledList(api, { id: "services", emptyText: "No Services.", kinds: ["Service"], summarize });
 }
 
-/** @param {Api} api */
-export function createWorkloadList(api) {
-  return new PolledList(api, { id: "workloads", emptyText: "No workloads.", kinds: WORKLOAD_KINDS, summarize: summarizeWorkload });
+/**
+ * @param {State} state
+ * @param {Api} api
+ */
+export function createWorkloadList(state, api) {
+  const onLoad = state.listWorkloads.bind(state);
+  return new PolledList(api, { id: "workloads", emptyText: "No workloads.", kinds: WORKLOAD_KINDS, summarize: summarizeWorkload, onLoad });
 }
 
 /**

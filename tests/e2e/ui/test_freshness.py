@@ -122,7 +122,7 @@ def test_failing_list_of_jobs_is_named_and_does_not_hold_up_deployments(browser:
     fake.responses["GET", "/apis/batch/v1/jobs"] = 500, {"message": "The disk is on fire."}
     wait_for_text(browser, "#connection", "Not up to date: jobs")
     assert browser.texts(".stale-note:not([hidden])") == ["Not up to date: jobs; retrying. The disk is on fire."]
-    summary = {"verdict": {"tone": "good", "text": "Available", "headline": "1 of 1 replica ready"}}
+    summary = {"verdict": {"tone": "good", "text": "Available", "headline": "1 of 1 replica ready", "superseded": []}}
     fake.responses["GET", "/apis/apps/v1/deployments"] = 200, {"items": [deployment("web", 1) | {"summary": summary}]}
     wait_for_text(browser, "#workloads", "web")
     del fake.responses["GET", "/apis/batch/v1/jobs"]

@@ -21,6 +21,7 @@ from tests.support.browser import Browser
 from tests.support.objects import claim_manifest, container, pod, with_kind, workload
 from tests.support.servers import Server, running_server
 
+PODS = "/api/v1/namespaces/default/pods"
 CRON_JOBS = "/apis/batch/v1/namespaces/default/cronjobs"
 LIST_CUT_TEXTS = """
     const parts = [...document.querySelectorAll("#connection, .clock")];
@@ -34,7 +35,7 @@ def build_cron_spec(script: str) -> dict:
 
 @pytest.fixture(scope="module")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
-    """Yield a server with a CronJob whose first run has failed, and with a StatefulSet that has a claim."""
+    """Yield a server with a CronJob and a Job that have each failed once, and a StatefulSet that has a claim."""
     options = ("--firmware", "0.2", "--nodes", "generic=1", "--clock", "virtual")
     with running_server(tmp_path_factory.mktemp("present"), *options) as running, closing(running.http()) as api:
         mounting = container(image=ECHO, volumeMounts=[{"name": "data", "mountPath": "/data"}])
@@ -44,7 +45,12 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
         database["spec"] |= {"serviceName": "db", "volumeClaimTemplates": templates}
         api.post("/apis/apps/v1/namespaces/default/statefulsets", database)
         api.post(CRON_JOBS, {"metadata": {"name": "report"}, "spec": build_cron_spec("echo broken; exit 1")})
-        advance(api, "70s")
+        retried = build_cron_spec("echo working; sleep 20")["jobTemplate"]["spec"] | {"backoffLimit": 1}
+        api.post("/apis/batch/v1/namespaces/default/jobs", {"metadata": {"name": "retried"}, "spec": retried})
+        advance(api, "5s")
+        [first] = api.get(f"{PODS}?labelSelector=job-name%3Dretried")["items"]
+        api("PATCH", f"{PODS}/{first['metadata']['name']}/status", {"status": {"phase": "Failed", "reason": "Evicted"}})
+        advance(api, "65s")
         for script in ("echo older", "echo latest"):
             api("PATCH", f"{CRON_JOBS}/report", {"spec": build_cron_spec(script)})
             advance(api, "1m")
@@ -64,13 +70,29 @@ def test_cron_job_opens_on_its_latest_run(browser: Browser, server: Server, widt
     assert "exited with code 1" not in browser.text("#details-body")
 
 
+@pytest.mark.parametrize("width", [320, 768, 1280])
+def test_job_opens_on_its_latest_pod(browser: Browser, server: Server, width: int) -> None:
+    resize(browser, width)
+    open_page(browser, server.url, query="selected=job/default/retried&tab=logs")
+    wait_for_text(browser, "#details-body pre", "working")
+    assert [text.split(" · ")[1] for text in browser.texts("#log-source option")] == ["Completed", "Evicted"]
+
+
+def test_failures_that_were_made_up_for_raise_no_alarm(browser: Browser, server: Server) -> None:
+    open_page(browser, server.url)
+    wait_for_texts(browser, "#total-failing, #boards .badge", ["0", "Ready"])
+    assert browser.texts("#workloads [data-tone=bad]") == []
+
+
 @pytest.mark.parametrize("ref", ["statefulset/default/db", "pod/default/db-0"])
 def test_claim_is_named_with_its_phase_and_its_board(browser: Browser, server: Server, ref: str) -> None:
     open_page(browser, server.url, query=f"selected={ref}")
     wait_for_texts(browser, ".claims li", ["data-db-0: Bound, 64Ki, on generic-0"])
 
 
-def test_pending_panel_names_the_missing_storage_class(browser: Browser, tmp_path: Path) -> None:
+@pytest.mark.parametrize("width", [320, 768, 1280])
+def test_pending_panel_names_the_missing_storage_class(browser: Browser, tmp_path: Path, width: int) -> None:
+    resize(browser, width)
     with running_server(tmp_path, "--profile=kubernetes", "--clock=virtual") as server, closing(server.http()) as api:
         api.post("/api/v1/namespaces/default/persistentvolumeclaims", claim_manifest("data", storageClassName="fast"))
         volume = {"name": "data", "persistentVolumeClaim": {"claimName": "data"}}
