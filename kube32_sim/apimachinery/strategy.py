@@ -112,6 +112,9 @@ class Strategy:
         """Return the grace period in seconds, or None if the kind does not support graceful deletion."""
         return None
 
+    def check_applied(self, configuration: JsonObject) -> None:
+        """Raise ApiError for a server-side apply, ahead of the schema's 400. The values can still have any type."""
+
     def after_decode(self, obj: JsonObject, written: JsonObject) -> None:
         """Modify `obj`, which has been decoded from `written`, and so has gained the zero values of Go's types."""
 

@@ -72,6 +72,7 @@ class ApplyConfiguration:
         self._check_type(self.value.pop("apiVersion", ""), self.value.pop("kind", ""))
         if duplicates and field_validation == strictness.STRICT:
             raise _build_duplicate_keys_error(duplicates)
+        resource_type.strategy.check_applied(self.value)
 
     def _check_type(self, api_version: Any, kind: Any) -> None:
         resource_type = self._resource_type

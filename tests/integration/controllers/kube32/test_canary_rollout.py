@@ -84,6 +84,12 @@ def test_handle_refuses_a_selector_that_would_be_dropped(cluster, method, spec):
     assert cluster.list("firmwarerollouts") == []
 
 
+def test_applied_unknown_field_gets_422_as_on_kube32(cluster):
+    with pytest.raises(ApiError, match=r"spec\.pause: Forbidden: unknown field") as refusal:
+        cluster.apply(rollout(pause=True))
+    assert refusal.value.code == 422
+
+
 def test_snapshot_with_an_empty_selector_is_refused_by_its_field(cluster, run_cli, tmp_path):
     (tmp_path / "rollout.json").write_text(json.dumps(rollout(nodeSelector={})))
     result = run_cli("snapshot", "load", "--server", cluster.url, str(tmp_path / "rollout.json"))
