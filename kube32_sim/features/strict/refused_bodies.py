@@ -35,7 +35,7 @@ from kube32_sim.apimachinery.group_resources import (
     STATEFUL_SETS,
 )
 from kube32_sim.apimachinery.leniency import SD_SOURCE, has_unknown_suffix
-from kube32_sim.apimachinery.meta import get_nested, list_or_empty
+from kube32_sim.apimachinery.meta import drop_null_fields, get_nested, list_or_empty
 from kube32_sim.apimachinery.output.terminal import format_names
 from kube32_sim.apimachinery.types import GroupResource
 from kube32_sim.apiserver.admission.plugins.pod_security import POD_TEMPLATE_PATHS
@@ -284,7 +284,7 @@ def check_values(resource: GroupResource, body: Any, form: BodyForm) -> ApiError
     rules = _build_rules(resource, form)
     refused = _find(rules, body, form)
     if refused and form in ("apply", "merge", "strategic"):
-        refused = rules.find(drop_nulls(body, form))
+        refused = rules.find(drop_null_fields(body) if form == "strategic" else _drop_removals(body, form))
     if form == "apply":
         refused |= _APPLIED_KEYS.find(body)
     return ApiError(422, "Invalid", _describe(refused)) if refused else None
@@ -314,9 +314,9 @@ def _check_operations(rules: RuleTree, patch: Any) -> dict[str, str]:
     return refused
 
 
-def drop_nulls(value: Any, form: BodyForm, name: str = "") -> Any:
-    """Return a patch without the nulls that only remove fields. Those in a list that replaces another one stay."""
+def _drop_removals(value: Any, form: BodyForm, name: str = "") -> Any:
+    """Return an apply or merge patch without the nulls that remove fields. Those in a replacing list stay."""
     if isinstance(value, dict):
-        return {key: drop_nulls(item, form, key) for key, item in value.items() if item is not None}
-    is_merged = form == "strategic" or (form == "apply" and name in _MERGED_LISTS)
-    return [drop_nulls(item, form) for item in value] if isinstance(value, list) and is_merged else value
+        return {key: _drop_removals(item, form, key) for key, item in value.items() if item is not None}
+    is_merged = form == "apply" and name in _MERGED_LISTS
+    return [_drop_removals(item, form) for item in value] if isinstance(value, list) and is_merged else value

@@ -39,13 +39,13 @@ from kube32_sim.apimachinery.group_resources import (
     SERVICES,
     STATEFUL_SETS,
 )
-from kube32_sim.apimachinery.meta import get_nested
+from kube32_sim.apimachinery.meta import drop_null_fields, get_nested
 from kube32_sim.apimachinery.paths import RequestInfo
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis import sim
 from kube32_sim.features.strict.refusals import ROLE_BINDINGS
-from kube32_sim.features.strict.refused_bodies import check_values, drop_nulls
+from kube32_sim.features.strict.refused_bodies import check_values
 from kube32_sim.features.strict.surface import BODY_VERBS, BodyForm, OlderFirmwareError
 from kube32_sim.options import Firmware
 from kube32_sim.options.firmware import RELEASE_0_2
@@ -268,7 +268,7 @@ class ServedApi:
         if verb == "patch":
             return self.check_write(verb, resource_type, manifest, form="strategic")
         error = self.check_write(verb, resource_type, manifest, form="create")
-        return error and self.check_write(verb, resource_type, drop_nulls(manifest, "strategic"), form="create")
+        return error and self.check_write(verb, resource_type, drop_null_fields(manifest), form="create")
 
 
 def _patches_only_status(patch: Any) -> bool:
