@@ -67,13 +67,7 @@ def load_kestrel(state: ClusterState, candidates: Sequence[CandidatePod]) -> Dry
     Raises:
         PreviewError: Kestrel does not support a node or pod. The message has one line per problem.
     """
-    # A node's quantity with an unknown suffix was decoded as 0, with a warning. Make that an error, because Kestrel
-    # would otherwise treat the node as having none of the resource.
-    invalid = (
-        f"{item.objects[0]}: {item.get_field('problem')}" for item in state.warnings if item.kind is Kind.INVALID_FIELD
-    )
-    if unreadable := [text for text in invalid if text.endswith(UNKNOWN_SUFFIX_MSG) and " (Node " in text]:
-        raise PreviewError(*unreadable)
+    _reject_unknown_suffixes(state)
     algorithm = KestrelAlgorithm(state.firmware, strict=state.is_strict)
     translate = partial(translate_pod, overhead=algorithm.overhead)
     translated_nodes = [translate_node(node) for node in state.nodes]
@@ -106,6 +100,25 @@ def load_kestrel(state: ClusterState, candidates: Sequence[CandidatePod]) -> Dry
     for pod in new:
         for note in pod.translation.notes:
             warnings.add(Kind.INVALID_FIELD, pod.source, problem=note)
+    _check_bound_pods(bound, nodes, warnings)
+    for node in nodes.values():
+        algorithm.cache.set_node(NodeInfo(node, hardware=hardware.get(node.name)))
+    existing = list(_assume_bound_pods(algorithm.cache, bound, state.nodes))
+    rules = KubeletRules(loads_modules=state.is_strict, firmware=state.firmware)
+    return DryRunScheduler(algorithm, warnings, lambda: existing, boards, rules=rules)
+
+
+def _reject_unknown_suffixes(state: ClusterState) -> None:
+    """Refuse a node's quantity that was decoded as 0. Kestrel would treat the node as having none of the resource."""
+    invalid = (
+        f"{item.objects[0]}: {item.get_field('problem')}" for item in state.warnings if item.kind is Kind.INVALID_FIELD
+    )
+    if unreadable := [text for text in invalid if text.endswith(UNKNOWN_SUFFIX_MSG) and " (Node " in text]:
+        raise PreviewError(*unreadable)
+
+
+def _check_bound_pods(bound: Sequence[TranslatedPod], nodes: dict[str, Node], warnings: Warnings) -> None:
+    """Warn about the pods that Kestrel cannot count, and make their `nodes` unschedulable."""
     warnings.add(
         Kind.INVALID_FIELD,
         (pod.source for pod in bound if pod.obj["spec"]["nodeName"] not in nodes),
@@ -122,11 +135,6 @@ def load_kestrel(state: ClusterState, candidates: Sequence[CandidatePod]) -> Dry
                 )
                 reason = UNCOUNTABLE_REASON.format(f"{format_namespaced_name(pod.obj)}: {problem.field}")
                 nodes[host.name] = replace(host, unschedulable_reason=host.unschedulable_reason or reason)
-    for node in nodes.values():
-        algorithm.cache.set_node(NodeInfo(node, hardware=hardware.get(node.name)))
-    existing = list(_assume_bound_pods(algorithm.cache, bound, state.nodes))
-    rules = KubeletRules(loads_modules=state.is_strict, firmware=state.firmware)
-    return DryRunScheduler(algorithm, warnings, lambda: existing, boards, rules=rules)
 
 
 def _group_reported_pods(
