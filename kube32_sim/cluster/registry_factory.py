@@ -104,7 +104,6 @@ def build_registry(
         return runs_locally(pod, container) or config.may_exit_by_itself(pod, container, behavior)
 
     simulate = partial(simulate_usage, behaviors=behaviors, firmware=profile.firmware)
-    uses_pod_port = api.strict and profile.firmware.uses_pod_port
     metrics = ResourceMetrics(store, clock, simulate, includes_uids=profile.firmware.api.guards_kubelet_requests)
     extensions = RegistryExtensions(
         authorizer=authorizer,
@@ -112,18 +111,7 @@ def build_registry(
         dynamic_admission=dynamic_admission,
         webhook_client=None if instead_of_webhooks else webhook_client,
         pod_binding=pod_binding,
-        computed=(
-            ComputedEndpoints(
-                store,
-                broadcasters,
-                clock,
-                ids,
-                uses_pod_port=uses_pod_port,
-                omits_portless_pods=profile.firmware.api.omits_portless_pods,
-            )
-            if profile.traits.computes_endpoints
-            else None
-        ),
+        computed=_build_endpoints(profile, state, broadcasters) if profile.traits.computes_endpoints else None,
         service_allocation=None if api.strict else _build_service_allocation(options, store, clock, ids),
         extra_hooks=[*hooks, *extra_hooks],
         observers=[state.journal],
@@ -141,6 +129,17 @@ def build_registry(
     )
     _attach_features(registry, profile)
     return registry
+
+
+def _build_endpoints(profile: Profile, state: InitialState, broadcasters: set[WatchBroadcaster]) -> ComputedEndpoints:
+    return ComputedEndpoints(
+        state.store,
+        broadcasters,
+        state.clock,
+        state.ids,
+        uses_pod_port=profile.api.strict and profile.firmware.uses_pod_port,
+        omits_portless_pods=profile.firmware.api.omits_portless_pods,
+    )
 
 
 def _select_write_rules(profile: Profile, *, has_scheduler: bool, binds_on_creation: bool) -> WriteRules:
@@ -167,6 +166,7 @@ def _select_write_rules(profile: Profile, *, has_scheduler: bool, binds_on_creat
         ignores_stale_versions=not board_api.checks_updates,
         without_finalizers=() if board_api.defers_deletions else served,
         without_propagation=served - {REPLICA_SETS},
+        limits_own_events=board_api.limits_controller_events,
         manages_from_first_apply=board_api.has_server_side_apply,
     )
 

@@ -26,6 +26,8 @@ class BoardApi:
         guards_kubelet_requests: A kubelet can name its node in a request, and can ask for a smaller response.
         has_bare_responses: It adds no blank `spec` or `status`, and answers a completed deletion with a Status. Older
             versions are similar, but `--strict` does not imitate that for them.
+        limits_controller_events: Even an Event of a controller or kubelet displaces the oldest. Older versions do that
+            too, but `--strict` imitates it for them only when a client writes an Event.
         omits_portless_pods: Endpoints leave out a pod that has none of their Service's named target ports.
         sets_host_names: A module finds `spec.hostname` in HOSTNAME, and can call one pod of a headless Service.
         has_display_functions: A module can import the host functions that 0.1.0 lacks, most of which draw.
@@ -45,6 +47,7 @@ class BoardApi:
     has_canaries: bool = False
     guards_kubelet_requests: bool = False
     has_bare_responses: bool = False
+    limits_controller_events: bool = False
     omits_portless_pods: bool = False
     sets_host_names: bool = False
     has_display_functions: bool = False
@@ -65,6 +68,7 @@ RELEASE_0_2_API = BoardApi(
     has_canaries=True,
     guards_kubelet_requests=True,
     has_bare_responses=True,
+    limits_controller_events=True,
     omits_portless_pods=True,
     sets_host_names=True,
     has_display_functions=True,

@@ -42,6 +42,7 @@ BOARD_DEFINITION = PREFIX + "board-definition"  # fields of a user-defined board
 RUNS_AS = PREFIX + "runs-as"  # the type as which a simulated kubelet runs a Node (see `kubelet.takeover`)
 # On a Node to which a snapshot load gave a simulated kubelet: "stopped" if it also set that fault, or else "running".
 TAKEN_OVER = PREFIX + "taken-over"
+EMPTIED_SPEC = PREFIX + "emptied-spec"  # on a Node: see `features.strict.bare_responses`
 BLOCKED_WEBHOOK = PREFIX + "blocked-webhook"  # on a CRD: see `apis.apiextensions.blocked_webhooks`
 ALLOWED_UNSAFE_SYSCTLS = PREFIX + "allowed-unsafe-sysctls"  # on a Node: the kubelet flag of the same name
 ASSUME_SECRETS = PREFIX + "assume-secrets"  # on a Namespace: its pods do not wait for missing Secrets
@@ -274,6 +275,7 @@ KNOWN_ANNOTATIONS: Mapping[str, Mapping[str, ValueRule]] = {
         BOARD_DEFINITION: ValueRule(bool, "not a board definition"),
         RUNS_AS: ValueRule(bool, "not a node type or a list of resource amounts"),
         TAKEN_OVER: ValueRule(("running", "stopped").__contains__, "not running or stopped"),
+        EMPTIED_SPEC: ValueRule(("true",).__contains__, "not true"),
         ALLOWED_UNSAFE_SYSCTLS: ValueRule(bool, "not a list of sysctls such as net.core.somaxconn,kernel.msg*"),
         **_USAGE_RULES,
     },

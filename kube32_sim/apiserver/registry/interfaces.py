@@ -34,6 +34,7 @@ class WriteRules(NamedTuple):
         cascade_by_default: A deletion without a propagation policy deletes the dependents of every kind.
         force_status_writes: A status report creates a revision even if it changes nothing.
         keeps_zero_scale: A Scale has `spec.replicas` even if that is 0.
+        limits_own_events: The simulator's own Events also displace the oldest ones, as those of a client do.
         moves_evicted_pods: An eviction migrates a Wasm pod if it can, instead of deleting it.
         requeues_victims: A pod that the scheduler has marked as preempted is queued again instead of being removed.
         drops_misplaced_status: A board's patch of a pod itself succeeds, although its status has no effect.
@@ -51,6 +52,7 @@ class WriteRules(NamedTuple):
     cascade_by_default: bool = True
     force_status_writes: bool = False
     keeps_zero_scale: bool = False
+    limits_own_events: bool = False
     moves_evicted_pods: bool = False
     requeues_victims: bool = False
     drops_misplaced_status: bool = False

@@ -5,6 +5,7 @@ share their managedFields. The stored object is the same as after a regular crea
 """
 
 from itertools import compress
+from operator import attrgetter
 
 import orjson
 
@@ -17,6 +18,7 @@ from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
 
 MAX_MESSAGE_LENGTH = 1024  # A longer message might exceed a size limit.
+_sees_own_events = attrgetter("sees_own_events")
 
 
 class OwnEventWriter:
@@ -33,7 +35,8 @@ class OwnEventWriter:
         store = registry.store
         await store.wait_until_writable()
         plan = registry.planner.get_plan(request.resource_type, CREATE)
-        needs_admission = plan.may_suspend or plan.hooks or store.count_in_namespace(QUOTAS, request.namespace)
+        has_hooks = plan.hooks and any(map(_sees_own_events, plan.hooks))
+        needs_admission = plan.may_suspend or has_hooks or store.count_in_namespace(QUOTAS, request.namespace)
         is_new = not store.is_optimistic and store.get(EVENTS, request.key) is None
         if needs_admission or not is_new or len(event.get("message", "")) > MAX_MESSAGE_LENGTH:
             await registry.create(request, event)
@@ -43,7 +46,9 @@ class OwnEventWriter:
         self._set_managed_fields(request, event, context.now)
         event["metadata"]["uid"] = registry.ids.generate_uid()
         event["metadata"]["creationTimestamp"] = context.now
-        await store.create(EVENTS, request.key, event)
+        change = await store.create(EVENTS, request.key, event)
+        if registry.rules.limits_own_events:
+            await registry.run_post_write_hook(change.stored)
 
     async def repeat(self, request: WriteRequest, fields: JsonObject) -> None:
         """Set the fields that count an Event's occurrences at `request.time`, or raise ApiError like a patch."""
@@ -51,7 +56,8 @@ class OwnEventWriter:
         store = registry.store
         await store.wait_until_writable()
         plan = registry.planner.get_plan(request.resource_type, UPDATE)
-        stored = None if store.is_optimistic or plan.may_suspend or plan.hooks else store.get(EVENTS, request.key)
+        has_hooks = plan.hooks and any(map(_sees_own_events, plan.hooks))
+        stored = None if store.is_optimistic or plan.may_suspend or has_hooks else store.get(EVENTS, request.key)
         event = None if stored is None else stored.copy()
         if event is None or not _keeps_ownership(event, request.manager, fields):
             await registry.patch(request, lambda current: orjson.loads(orjson.dumps(current | fields)))

@@ -50,10 +50,12 @@ class KindHook:
     Attributes:
         resources: The types whose writes the hook takes part in, unless it overrides `applies_to`.
         guard_key: Names the state that `commit` shares with other replicas, if any (see `Store.guard`).
+        sees_own_events: The simulator's own Events must leave their fast path, if the hook applies to Events.
     """
 
     resources: Collection[GroupResource] = ()
     guard_key = ""
+    sees_own_events = True
 
     def applies_to(self, resource_type: ResourceType) -> bool:
         """Return whether the hook takes part in writes of a type. The result is cached."""

@@ -30,18 +30,18 @@ from kube32_sim.apimachinery.group_resources import (
     SERVICES,
     STATEFUL_SETS,
 )
-from kube32_sim.apimachinery.meta import get_name, omit_fields
+from kube32_sim.apimachinery.meta import get_annotations, get_name, omit_fields
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.serializer.jsontext import try_loads_object
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.core.node_state import get_simulated_node_type
 from kube32_sim.apis.core.pod.state import is_finished
+from kube32_sim.apis.sim.annotations import EMPTIED_SPEC
 from kube32_sim.apiserver.endpoints.formats import VersioningCodec
 from kube32_sim.apiserver.endpoints.request_context import RequestContext
 from kube32_sim.apiserver.registry.deletion import build_success_status
 from kube32_sim.apiserver.registry.write import KindHook, Write
 from kube32_sim.storage.interface import Store
-from kube32_sim.storage.objects import Event
 from kube32_sim.version import PROVIDER
 
 type Shape = Callable[[JsonObject], JsonObject]
@@ -70,27 +70,24 @@ def _shape_pod_set(workload: JsonObject) -> JsonObject:
     return _omit_blank_status(_omit_extra_zeros(workload))
 
 
-class _NodeShape:
-    """Leaves out a Node's `spec` until that has had content. After an uncordon, kube32 sends an empty one."""
+def _get_shown_spec(node: JsonObject) -> JsonObject:
+    spec = dict(node.get("spec") or {})
+    if spec.get("providerID", "").startswith(PROVIDER):
+        del spec["providerID"]
+    return spec
 
-    def __init__(self, store: Store) -> None:
-        self._uids_with_spec: set[str] = set()
-        store.subscribe(self._note_change, [NODES])
 
-    def __call__(self, node: JsonObject) -> JsonObject:
-        spec = dict(node.get("spec") or {})
-        if spec.get("providerID", "").startswith(PROVIDER):
-            del spec["providerID"]
-        shaped = node | {"spec": spec}
-        if not spec and node["metadata"].get("uid") not in self._uids_with_spec:
-            del shaped["spec"]
-        return shaped
-
-    def _note_change(self, event: Event) -> None:
-        if event.type == "DELETED":
-            self._uids_with_spec.discard(event.stored.uid)
-        elif event.previous is not None and "spec" in self(event.previous.get_object()):
-            self._uids_with_spec.add(event.stored.uid)
+def _shape_node(node: JsonObject) -> JsonObject:
+    """Leave out a Node's `spec` until that has had content. After an uncordon, kube32 sends an empty one."""
+    shaped = node | {"spec": _get_shown_spec(node)}
+    metadata = node["metadata"]
+    if "annotations" in metadata and EMPTIED_SPEC in metadata["annotations"]:
+        shaped["metadata"] = omit_fields(metadata, ("annotations",))
+        if others := omit_fields(metadata["annotations"], (EMPTIED_SPEC,)):
+            shaped["metadata"]["annotations"] = others
+    elif not shaped["spec"]:
+        del shaped["spec"]
+    return shaped
 
 
 def _derive_event_time(event: JsonObject) -> str:
@@ -106,6 +103,7 @@ def _add_event_time(event: JsonObject) -> JsonObject:
 _SHAPES: Mapping[GroupResource, Shape] = {
     **dict.fromkeys((AUTOSCALERS, BUDGETS, DAEMONSETS, INGRESSES, JOBS, QUOTAS, SERVICES), _omit_blank_status),
     DEPLOYMENTS: _omit_extra_zeros,  # Only this kind is created with zeros.
+    NODES: _shape_node,
     REPLICA_SETS: _shape_pod_set,
     STATEFUL_SETS: _shape_pod_set,
     _NEW_EVENTS: _add_event_time,
@@ -115,13 +113,18 @@ _SHAPES_OF_NEW_OBJECTS: Mapping[GroupResource, Shape] = {**_SHAPES, CRON_JOBS: _
 
 
 class _ShapingCodec(VersioningCodec):
-    def __init__(self, table: ResourceTable, shape: Shape) -> None:
+    """The codec of one request, so all its objects have one type."""
+
+    def __init__(self, table: ResourceTable, resource_type: ResourceType, shape: Shape) -> None:
         super().__init__(table, omits_managed_fields=True, unless_applied=True)
         self.key = (self.key, shape)
         self._shape = shape
+        self._changes_version = not self._is_storage_version(resource_type)
 
     def _convert(self, resource_type: ResourceType, obj: JsonObject) -> JsonObject:
-        return self._shape(super()._convert(resource_type, obj))
+        if self._changes_version:
+            return self._shape(super()._convert(resource_type, obj))
+        return self._shape(self._hide_managed_fields(obj))
 
 
 class BareResponses:
@@ -130,7 +133,6 @@ class BareResponses:
     def __init__(self, table: ResourceTable, store: Store) -> None:
         self._table = table
         self._store = store
-        self._node_shape = _NodeShape(store)
 
     def select_codec(self, context: RequestContext) -> VersioningCodec | None:
         """Return the codec for a request's objects, or None if the usual one will do.
@@ -139,9 +141,9 @@ class BareResponses:
         """
         info = context.info
         shapes = _SHAPES_OF_NEW_OBJECTS if info.verb == "create" else _SHAPES
-        resource = info.group, info.plural
-        shape = self._node_shape if resource == NODES else shapes.get(resource)
-        return _ShapingCodec(self._table, shape) if shape and info.subresource in ("", "status") else None
+        shape = shapes.get((info.group, info.plural))
+        has_objects = info.subresource in ("", "status")
+        return _ShapingCodec(self._table, context.resource_type, shape) if shape and has_objects else None
 
     def report_deletion(self, context: RequestContext, response: web.StreamResponse) -> None:
         """Replace the object in the response to a deletion with a Status, unless something holds the object."""
@@ -163,14 +165,18 @@ class BareResponses:
         return bool(finalizers or metadata.get("deletionGracePeriodSeconds"))
 
     def _is_in_use(self, claim: JsonObject) -> bool:
-        pods = (stored.get_object() for stored in self._store.list(PODS, claim["metadata"]["namespace"]))
-        return any(pod["spec"].get("nodeName") and get_name(claim) in iter_pod_claim_names(pod) for pod in pods)
+        name = get_name(claim)
+        text = name.encode()  # Decoding each pod of the namespace would make the deletion of many claims slow.
+        neighbors = self._store.list(PODS, claim["metadata"]["namespace"])
+        pods = [stored.get_object() for stored in neighbors if text in stored.raw]
+        return any(pod["spec"].get("nodeName") and name in iter_pod_claim_names(pod) for pod in pods)
 
 
 class HiddenFieldHook(KindHook):
-    """Hook that keeps an immutable field as it is stored, if a strict client sends back what it was shown."""
+    """Hook that maintains the stored fields that a strict client is not shown, and so does not send back."""
 
     resources = (EVENTS, NODES)
+    sees_own_events = False
 
     def prepare(self, write: Write) -> None:
         old = write.old
@@ -181,3 +187,12 @@ class HiddenFieldHook(KindHook):
                 write.obj["spec"] = {"providerID": old["spec"]["providerID"]} | (write.obj.get("spec") or {})
         elif not old.get("eventTime") and write.obj.get("eventTime") == _derive_event_time(old):
             write.obj["eventTime"] = None
+
+    async def commit(self, write: Write) -> None:
+        """Mark a Node whose `spec` has lost its content. The mark is stored, so that a restart or a copy keeps it."""
+        old, node = write.old, write.obj
+        if old is None or write.request.resource_type.group_resource != NODES:
+            return
+        was_emptied = old.get("spec") != node.get("spec") and _get_shown_spec(old) and not _get_shown_spec(node)
+        if was_emptied or EMPTIED_SPEC in get_annotations(old):
+            node["metadata"]["annotations"] = {**get_annotations(node), EMPTIED_SPEC: "true"}

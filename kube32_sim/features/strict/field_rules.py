@@ -92,7 +92,9 @@ class RuleTree:
 
     def find(self, obj: Any) -> dict[str, str]:
         """Return the reason for each refused field of an object, by the field's path."""
-        return self.find_below((), obj)
+        found: dict[str, str] = {}
+        self._visit(obj, "", "", found)
+        return found
 
     def find_below(self, steps: Sequence[str], value: Any) -> dict[str, str]:
         """Like `find`, for one part of an object, without the rules that would need to see more than that part."""

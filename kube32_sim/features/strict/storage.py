@@ -1,5 +1,7 @@
 """Apply the limits of a board's object store: its capacity, the number of Events and the size of logs."""
 
+from operator import attrgetter
+
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.group_resources import EVENTS
 from kube32_sim.apimachinery.meta import get_annotations, get_nested
@@ -15,13 +17,15 @@ from kube32_sim.options import Firmware
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
 
+_get_revision = attrgetter("revision")
+
 
 def limit_events_and_logs(registry: Registry) -> None:
     """Apply kube32's limits on the number of Events and the size of logs to a registry."""
     store = registry.store
 
     async def drop_old_events(_: StoredObject) -> None:
-        for stored in sorted(store.list_unordered(EVENTS), key=lambda event: event.revision)[: -surface.MAX_EVENTS]:
+        for stored in sorted(store.list_unordered(EVENTS), key=_get_revision)[: -surface.MAX_EVENTS]:
             await ensure_deleted(store, stored)
 
     registry.add_post_write_hook(EVENTS, drop_old_events)

@@ -2,8 +2,10 @@
 
 import pytest
 
+from kube32_sim import Cluster
 from kube32_sim.client import NODES
 from kube32_sim.cluster.engine import Engine
+from tests.conformance.kube32.client import Client
 from tests.support.kube32_api import WORKER, wasm_pod
 
 NODE = f"/api/v1/nodes/{WORKER}"
@@ -48,6 +50,20 @@ async def test_cordon_shows_only_itself_and_leaves_the_node_simulated(api, clust
     assert await read_provider(cluster) == provider
 
 
+def test_uncordoned_node_keeps_its_empty_spec_after_a_restart(tmp_path):
+    options = {"clock": "virtual", "firmware": "0.2", "strict": True, "store": f"sqlite:{tmp_path}/db"}
+    with Cluster(**options) as first:
+        for is_cordoned in (True, None):
+            first.patch(f"node/{WORKER}", {"spec": {"unschedulable": is_cordoned}})
+    with Cluster(**options) as second:
+        client = Client()
+        client.port = second.port
+        node = client.get(NODE).body
+        assert node["spec"] == {}
+        assert "sim.kube32.io/emptied-spec" not in node["metadata"]["annotations"]
+        assert client.send("PUT", NODE, node)["spec"] == {}
+
+
 async def test_client_keeps_a_provider_of_its_own(api):
     node = {"metadata": {"name": "script"}, "spec": {"providerID": "example://1"}}
     assert (await api("POST", "/api/v1/nodes", node)).json()["spec"] == {"providerID": "example://1"}
@@ -57,3 +73,10 @@ async def test_dry_run_of_a_deletion_is_answered_like_the_deletion(api):
     await api("POST", PODS, wasm_pod(spec={"nodeSelector": {"no": "node"}}))
     assert (await api("DELETE", f"{PODS}/p?dryRun=All")).json()["kind"] == "Status"
     assert (await api("DELETE", f"{PODS}/p", **OWN_CLIENT)).json()["kind"] == "Pod"
+
+
+async def test_events_of_the_scheduler_displace_older_ones(api, cluster):
+    for number in range(70):
+        await api("POST", PODS, wasm_pod(f"p{number}", spec={"nodeSelector": {"no": "node"}}))
+    await cluster.advance(1)
+    assert len((await api("GET", "/api/v1/events")).json()["items"]) == 64
