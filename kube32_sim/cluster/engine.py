@@ -33,7 +33,7 @@ from kube32_sim.cluster.history import History
 from kube32_sim.cluster.initial_state import InitialState, copy_state, open_state
 from kube32_sim.cluster.kubeconfig_owner import check_kubeconfig_is_free
 from kube32_sim.cluster.profile import resolve_profile
-from kube32_sim.cluster.store_factory import record_scheduler, to_startup_error
+from kube32_sim.cluster.store_factory import record_pending_snapshot, record_scheduler, to_startup_error
 from kube32_sim.cluster.stored_nodes import record_node_options, warn_about_dropped_nodes
 from kube32_sim.features.hints.cluster_address import ClusterAddress
 from kube32_sim.features.pacing.advance import advance_clock
@@ -153,6 +153,7 @@ class Engine:
         if self._pending_snapshot is not None:
             resource = self._components.sim_resources.snapshots
             await self._pending_snapshot.load(resource, self.options, is_quiet=self._only_checks_snapshot)
+            await record_pending_snapshot(self.store, None)
             self._pending_snapshot = None
         if self._only_checks_snapshot:
             return

@@ -19,11 +19,19 @@ from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apiserver.authentication.credentials import Credentials
 from kube32_sim.apiserver.server.exposure import warn_if_world_readable
 from kube32_sim.cluster.credentials import is_credential, load_credentials, reissue_stored_tokens
-from kube32_sim.cluster.store_factory import apply_stored_options, ensure_options, has_objects, open_store
+from kube32_sim.cluster.store_factory import (
+    PendingSnapshot,
+    apply_stored_options,
+    ensure_options,
+    find_pending_snapshot,
+    has_objects,
+    open_store,
+    record_pending_snapshot,
+)
 from kube32_sim.features.why.journal import Journal
 from kube32_sim.options import ServeOptions
 from kube32_sim.storage.clone import ClonedStore
-from kube32_sim.storage.interface import Store, StoreUnavailableError
+from kube32_sim.storage.interface import Store, StoreError, StoreUnavailableError
 from kube32_sim.storage.logs import LogsByPod, LogStore
 from kube32_sim.storage.memory import MemoryStore
 
@@ -91,11 +99,12 @@ def build_clock(options: ServeOptions, start: float | None = None) -> Clock:
 
 
 async def open_state(
-    options: ServeOptions, prepare_new: Callable[[ServeOptions], Awaitable[ServeOptions]] | None = None
+    options: ServeOptions, prepare_snapshot: Callable[[], Awaitable[tuple[ServeOptions, PendingSnapshot]]] | None = None
 ) -> InitialState:
     """Open the store and create the clock, ID generator and credentials from the options.
 
-    If the store has no cluster yet, `prepare_new` can complete the options before anything is written.
+    If the store has no complete cluster yet, `prepare_snapshot` is called before anything is written. It returns the
+    completed options, and the file that the caller will load.
 
     Raises StoreError, StoreUnavailableError, OptionError or OSError. The store is closed if any step fails.
     """
@@ -103,8 +112,12 @@ async def open_state(
     table = build_builtin_table()
     store = await open_store(options.store_config, table, clock, options.limits, partial(apply_stored_options, options))
     try:
-        if prepare_new is not None and not has_objects(store):
-            options = await prepare_new(options)
+        is_new = not has_objects(store)
+        unfinished = None if is_new else await find_pending_snapshot(store)
+        if is_new or unfinished:
+            options, pending = await prepare_snapshot() if prepare_snapshot else (options, None)
+            _check_same_snapshot(options, unfinished, pending)
+            await record_pending_snapshot(store, pending)
         options = await ensure_options(store, options)
         if options.store_config.kind == "sqlite":
             warn_if_world_readable("--store", options.store_config.path)
@@ -123,6 +136,16 @@ async def open_state(
     except BaseException:
         await store.close()
         raise
+
+
+def _check_same_snapshot(
+    options: ServeOptions, unfinished: PendingSnapshot | None, given: PendingSnapshot | None
+) -> None:
+    if unfinished and (given is None or given.digest != unfinished.digest):
+        raise StoreError(
+            f"--store {options.store} is incomplete, because the server that created it has not finished loading "
+            f"{unfinished.path}; pass that file to --snapshot, unchanged, or use another store"
+        )
 
 
 async def copy_state(

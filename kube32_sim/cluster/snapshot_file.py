@@ -1,5 +1,6 @@
 """Read the file of `--snapshot`, choose a profile and a firmware for it, and import it into a new cluster."""
 
+import hashlib
 import logging
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -11,6 +12,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.boards.releases import detect_from_nodes
 from kube32_sim.features.preview.scheduling.profiles import detect_profile
 from kube32_sim.features.preview.source.decoding import NODE, decode_existing
+from kube32_sim.features.snapshot.importer.conflicts import ConflictPolicy
 from kube32_sim.features.snapshot.importer.resource import SnapshotResource
 from kube32_sim.features.snapshot.load import LoadOptions, build_import_spec, format_problems, list_gaps, list_problems
 from kube32_sim.features.snapshot.reader import SnapshotContents, read_snapshot
@@ -34,6 +36,7 @@ class SnapshotFile:
 
     Attributes:
         spec: The fields with which `snapshot load` would import it.
+        is_resumed: An earlier start was interrupted, and may have stored some of the objects.
     """
 
     path: str
@@ -41,6 +44,13 @@ class SnapshotFile:
     spec: JsonObject
     profile: _Choice | None
     firmware: _Choice | None
+    is_resumed: bool = False
+
+    def compute_digest(self) -> str:
+        digest = hashlib.sha256()
+        for line in self.contents.lines:
+            digest.update(line)
+        return digest.hexdigest()
 
     def complete_options(self, options: ServeOptions) -> ServeOptions:
         """Return the options of a cluster that has only the file's nodes, and log those that the file has decided."""
@@ -61,17 +71,21 @@ class SnapshotFile:
         scheduler = choice.scheduler if choice.overrides_scheduler else options.scheduler_profile
         return replace(options, profile=choice.name, scheduler_profile=scheduler)
 
+    def _choose_conflict_policy(self, options: ServeOptions) -> ConflictPolicy:
+        if options.leader_election_enabled:
+            return ConflictPolicy.SKIP  # Replicas that start together all load the file.
+        return ConflictPolicy.REPLACE if self.is_resumed else ConflictPolicy.FAIL
+
     async def load(self, resource: SnapshotResource, options: ServeOptions, *, is_quiet: bool) -> None:
         """Import the objects into a new cluster, and log what the user should know. Raise OptionError on failure."""
-        # Replicas that start together all load the file.
-        spec = self.spec | {"onConflict": "Skip" if options.leader_election_enabled else "Fail"}
+        spec = self.spec | {"onConflict": self._choose_conflict_policy(options)}
         try:
             staged = await resource.stage(self.contents.lines, spec)
             result = await resource.import_staged(staged, spec, dry_run=False)
         except ApiError as error:
             message = format_problems(list_problems(error, self.contents) or [error.message])
             raise _build_error(self.path, message) from None
-        if not result.loaded and not options.leader_election_enabled:
+        if not result.loaded and spec["onConflict"] == ConflictPolicy.FAIL:
             raise _build_error(self.path, "; ".join([*staged.notes, "no object can be loaded"]))
         if is_quiet:
             return

@@ -18,6 +18,7 @@ from kube32_sim.apimachinery.mock_defenses.unmocked import is_file, unmocked_os
 from kube32_sim.cluster.copy_options import derive_copy_options
 from kube32_sim.cluster.initial_state import InitialState, build_clock, clone_state, open_state
 from kube32_sim.cluster.snapshot_file import SnapshotFile, read_snapshot_file
+from kube32_sim.cluster.store_factory import PendingSnapshot, has_objects
 from kube32_sim.options import ServeOptions
 
 log = logging.getLogger(__name__)
@@ -60,19 +61,20 @@ async def open_snapshot_state(
 
     snapshot = None
 
-    async def prepare_new_store(given: ServeOptions) -> ServeOptions:
+    async def prepare_snapshot() -> tuple[ServeOptions, PendingSnapshot]:
         nonlocal snapshot
         snapshot = read_snapshot_file(path)
-        completed = snapshot.complete_options(given)
+        completed = snapshot.complete_options(options)
         if not is_in_memory:
-            # A refusal would otherwise leave the default objects in the store, and the next start would take them for
-            # a cluster and ignore the corrected file.
+            # A refusal would otherwise leave an incomplete store, which accepts no other file, such as a corrected one.
             await check(_derive_temporary_options(completed), snapshot)
-        return completed
+        return completed, PendingSnapshot(path, snapshot.compute_digest())
 
-    state = await open_state(options, prepare_new_store)
+    state = await open_state(options, prepare_snapshot)
     if snapshot is None:
         log.warning("ignoring --snapshot %s, because --store %s already has a cluster", path, options.store)
+    elif has_objects(state.store):
+        snapshot = replace(snapshot, is_resumed=True)
     return state, snapshot
 
 

@@ -4,7 +4,7 @@ import logging
 from collections.abc import Mapping
 from dataclasses import replace
 from importlib.util import find_spec
-from typing import Any
+from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.resources import ResourceTable
@@ -28,6 +28,7 @@ log = logging.getLogger(__name__)
 
 _PROFILE_KEY = "profile"
 _SCHEDULER_PREFIX = "scheduler-"  # Unlike the system, the scheduler can change, so its records are numbered.
+_SNAPSHOT_PREFIX = "pending-snapshot-"
 
 
 async def open_store(
@@ -126,6 +127,23 @@ async def record_scheduler(store: Store, choice: ProfileChoice) -> None:
         message = "the store's scheduler changes from %s to %s; to change it back, use --scheduler-profile %s"
         log.warning(message, previous, choice.scheduler, previous)
     await add_record(store, _SCHEDULER_PREFIX, {"name": choice.scheduler} if choice.overrides_scheduler else {})
+
+
+class PendingSnapshot(NamedTuple):
+    """The file of `--snapshot` that a store has yet to load completely, and a hash of its objects."""
+
+    path: str
+    digest: str
+
+
+async def record_pending_snapshot(store: Store, pending: PendingSnapshot | None) -> None:
+    """Record a file before a new store gets its first object, and None once the file has been loaded."""
+    await add_record(store, _SNAPSHOT_PREFIX, pending._asdict() if pending else {})
+
+
+async def find_pending_snapshot(store: Store) -> PendingSnapshot | None:
+    _, record = find_latest_record(await store.read_private(), _SNAPSHOT_PREFIX)
+    return PendingSnapshot(**record) if record else None
 
 
 async def ensure_options(store: Store, options: ServeOptions) -> ServeOptions:

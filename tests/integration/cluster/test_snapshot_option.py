@@ -2,11 +2,13 @@
 
 import json
 from pathlib import Path
+from unittest.mock import patch
 
 import pytest
 
 from kube32_sim import Cluster, OptionError
 from kube32_sim.cluster import snapshot_file
+from kube32_sim.storage.interface import StoreError
 from kube32_sim.testing import Kube32
 from tests.support import real_kube32
 from tests.support.etcd import Etcd, fresh_prefix
@@ -228,3 +230,57 @@ def test_replica_joins_the_cluster_that_another_has_loaded(fleet: Path, etcd: Et
     with Cluster(snapshot=fleet, store=store), Cluster(snapshot=fleet, store=store) as second:
         assert second.options.firmware == "0.2"
         assert list_names(second, "pods") == ["web-pod"]
+
+
+@pytest.mark.parametrize(
+    ("obj", "meant"),
+    [
+        (real_kube32.build_node() | {"kind": "Nod"}, "Node in v1"),
+        (real_kube32.build_node() | {"apiVersion": "core/v1"}, "Node in v1"),
+        (deployment_manifest("web", 1) | {"kind": "Deploymnet"}, "Deployment in apps/v1"),
+    ],
+    ids=["kind of a Node", "version of a Node", "handwritten workload"],
+)
+def test_mistyped_kind_is_refused(tmp_path: Path, obj: object, meant: str) -> None:
+    with pytest.raises(OptionError, match=rf"line 2: kind: no matches for kind .*; did you mean {meant}\?"):
+        start_and_stop(snapshot=write(tmp_path / "typo.jsonl", [config_map_manifest(), obj]))
+
+
+def test_kinds_of_other_servers_are_skipped(tmp_path: Path) -> None:
+    kinds = {"longhorn.io/v1beta2": "Node", "policy/v1beta1": "PodSecurityPolicy"}
+    others = [{"apiVersion": version, "kind": kind, "metadata": {"name": "a"}} for version, kind in kinds.items()]
+    with Cluster(snapshot=write(tmp_path / "a.jsonl", [config_map_manifest("kept"), *others])) as cluster:
+        assert "kept" in list_names(cluster, "configmaps")
+
+
+def interrupt_first_start(snapshot: Path, store: str, *, has_loaded: bool) -> None:
+    original = snapshot_file.SnapshotFile.load
+
+    async def load(self, resource, options, *, is_quiet: bool) -> None:
+        is_trial = options.store_config.kind == "memory"
+        if is_trial or has_loaded:
+            await original(self, resource, options, is_quiet=is_quiet)
+        if not is_trial:
+            raise InterruptedError
+
+    with patch.object(snapshot_file.SnapshotFile, "load", load), pytest.raises(InterruptedError):
+        start_and_stop(snapshot=snapshot, store=store)
+
+
+@pytest.mark.parametrize("has_loaded", [False, True])
+def test_next_start_finishes_an_interrupted_load(fleet: Path, tmp_path: Path, has_loaded: bool) -> None:
+    store = f"sqlite:{tmp_path}/db"
+    interrupt_first_start(fleet, store, has_loaded=has_loaded)
+    for options in ({"snapshot": fleet}, {}):
+        with Cluster(store=store, **options) as cluster:
+            assert list_names(cluster, "nodes") == ["n"]
+            assert list_names(cluster, "pods") == ["web-pod"]
+
+
+def test_interrupted_store_refuses_a_start_without_its_file(fleet: Path, tmp_path: Path) -> None:
+    store = f"sqlite:{tmp_path}/db"
+    interrupt_first_start(fleet, store, has_loaded=False)
+    other = write(tmp_path / "other.jsonl", [config_map_manifest()])
+    for options in ({}, {"snapshot": other}):
+        with pytest.raises(StoreError, match=r"has not finished loading .*fleet\.jsonl; pass that file"):
+            start_and_stop(store=store, **options)

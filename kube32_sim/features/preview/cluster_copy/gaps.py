@@ -19,12 +19,13 @@ from kube32_sim.apimachinery.meta import (
 from kube32_sim.apimachinery.selectors import compile_label_selector
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.core.pod.state import is_active, is_finished, is_ready, is_terminating
+from kube32_sim.apis.unknown_kinds import is_custom_group
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.cluster_copy.injection import Sample
 from kube32_sim.features.preview.cluster_copy.owners import Objects
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_running_task
 from kube32_sim.features.preview.results import Workload
-from kube32_sim.features.preview.source.kinds import WORKLOAD_KINDS, is_custom_group
+from kube32_sim.features.preview.source.kinds import WORKLOAD_KINDS
 from kube32_sim.features.preview.warnings import Kind, Warnings
 from kube32_sim.scheduler.cache import get_scheduled_condition
 

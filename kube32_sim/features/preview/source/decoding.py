@@ -27,10 +27,11 @@ from kube32_sim.apis.core import strategy as core
 from kube32_sim.apis.core.pod import strategy as pods
 from kube32_sim.apis.core.pod.prepare import unmerge_label_keys
 from kube32_sim.apis.kube32_strategies import KUBE32_STRATEGIES
+from kube32_sim.apis.unknown_kinds import is_custom_group
 from kube32_sim.client.input_problems import InputProblem
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.results import PreviewError
-from kube32_sim.features.preview.source.kinds import CLUSTER_SCOPED_KINDS, SCHEDULING_KINDS, is_custom_group
+from kube32_sim.features.preview.source.kinds import CLUSTER_SCOPED_KINDS, SCHEDULING_KINDS
 from kube32_sim.features.preview.warnings import Kind, Warnings
 from kube32_sim.features.snapshot.foreign_workloads import default_revision_template
 

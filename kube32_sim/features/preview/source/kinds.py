@@ -11,8 +11,8 @@ from kube32_sim.apimachinery.group_resources import (
     QUOTAS,
     RUNTIME_CLASSES,
 )
-from kube32_sim.apis import sim
 from kube32_sim.apis.admissionregistration import ADMISSION_GROUP
+from kube32_sim.apis.unknown_kinds import is_custom_group
 from kube32_sim.client import (
     API_SERVICES,
     AUTOSCALERS,
@@ -82,19 +82,6 @@ CLUSTER_SCOPED_KINDS = frozenset(
         *("ResourceSlice", "RuntimeClass", "StorageClass", "VolumeAttachment"),
     )
 )
-_BUILT_IN_PREFIXES = frozenset(
-    (
-        *("admissionregistration", "apiextensions", "apiregistration", "certificates", "coordination", "discovery"),
-        *("events", "flowcontrol.apiserver", "networking", "node", "rbac.authorization", "resource", "scheduling"),
-        "storage",
-    )
-)
-
-
-def is_custom_group(group: str) -> bool:
-    """Return whether an API group belongs to a CRD or an aggregated server rather than to Kubernetes or kube32."""
-    is_built_in = group.endswith(".k8s.io") and group.removesuffix(".k8s.io") in _BUILT_IN_PREFIXES
-    return "." in group and not is_built_in and group not in ("kube32.io", sim.GROUP)
 
 
 def get_kind_key(api_version: str, kind: str) -> str:

@@ -15,6 +15,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import kube32, sim
 from kube32_sim.apis.core.node_state import get_node_type_name, reports_free_resources
 from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
+from kube32_sim.apis.unknown_kinds import is_custom_group, is_meant_as_node
 from kube32_sim.client import CLOCKS, NODES, PODS, Resource, UnreachableError
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.results import PreviewError
@@ -25,7 +26,6 @@ from kube32_sim.features.preview.source.kinds import (
     HINT_KINDS,
     WORKLOAD_KINDS,
     get_kind_key,
-    is_custom_group,
 )
 from kube32_sim.features.preview.source.references import (
     find_pod_spec,
@@ -454,14 +454,7 @@ def _has_misspelled_kind(manifest: Manifest) -> bool:
     """Return whether an object has an unknown kind. One with a UID comes from a server that knew it, except a Node."""
     if is_custom_group(manifest.group) or manifest.kind in _list_builtin_kinds():
         return False
-    return "uid" not in manifest.obj["metadata"] or _is_meant_as_node(manifest)
-
-
-def _is_meant_as_node(manifest: Manifest) -> bool:
-    """Return whether an object is a Node, even if its kind is mistyped. No other built-in kind has such a status."""
-    status = manifest.obj.get("status")
-    has_node_status = isinstance(status, dict) and not status.keys().isdisjoint(("allocatable", "nodeInfo"))
-    return manifest.kind.lower() in ("node", "nodes") or (has_node_status and not is_custom_group(manifest.group))
+    return "uid" not in manifest.obj["metadata"] or is_meant_as_node(manifest.group, manifest.kind, manifest.obj)
 
 
 @cache
@@ -483,7 +476,7 @@ class _FileCollector(StateBuilder):
         try:
             self._add(manifest)
         except PreviewError as error:
-            if _is_meant_as_node(manifest):
+            if is_meant_as_node(manifest.group, manifest.kind, manifest.obj):
                 self.problems.append(str(error))
             else:
                 _warn_about_ignored(self.warnings, manifest, error)

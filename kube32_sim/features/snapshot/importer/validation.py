@@ -6,13 +6,14 @@ the store and controllers are checked: a served type, the schema, valid metadata
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from difflib import get_close_matches
 from itertools import islice
 from sys import intern
 from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.errors import FieldError
-from kube32_sim.apimachinery.group_resources import BLOBS, CONTAINER_BEHAVIORS, CRDS
+from kube32_sim.apimachinery.group_resources import BLOBS, CONTAINER_BEHAVIORS, CRDS, NODES
 from kube32_sim.apimachinery.leniency import run_validation
 from kube32_sim.apimachinery.meta import build_field_reader, get_storage_key
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
@@ -23,6 +24,7 @@ from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.validation.meta import validate_metadata
 from kube32_sim.apis import conversion
 from kube32_sim.apis.apiextensions.decoding import decode_custom_resource
+from kube32_sim.apis.unknown_kinds import is_custom_group, is_meant_as_node
 from kube32_sim.apiserver.admission.plugins import board_annotations
 from kube32_sim.features.boards import workload_counts
 from kube32_sim.features.snapshot.invariants import check_invariants
@@ -116,30 +118,19 @@ class ImportValidator:
         except jsontext.JsonError as error:
             raise InvalidObjectError([FieldError("FieldValueInvalid", "", str(error))]) from None
         api_version, kind = _parse_type_meta(value)
-        resource_type = self._get_type(api_version, kind)
+        try:
+            resource_type = self._get_type(api_version, kind)
+        except SkippedObjectError:
+            self._reject_mistyped_kind(value, api_version, kind)
+            raise
         del value["apiVersion"], value["kind"]
         obj = self._decode(value, kind, resource_type)
-        try:
-            resource_type.strategy.after_decode(obj, value)
-        except errors.ApiError as error:
-            causes = (error.details or {}).get("causes", ())
-            raise InvalidObjectError([FieldError(c["reason"], c["field"], c["message"]) for c in causes]) from None
-        if (zeros := workload_counts.ZEROS.get(resource_type.group_resource)) and value.get("status"):
-            # Decoding has dropped the zeros that kube32 writes.
-            saved = {name: zero for name, zero in zeros.items() if value["status"].get(name) == zero}
-            obj["status"] = saved | obj["status"]
-        metadata = obj.setdefault("metadata", {})
-        metadata.pop("resourceVersion", None)
-        metadata.pop("selfLink", None)
-        if resource_type.namespaced:
-            metadata["namespace"] = metadata.get("namespace") or "default"
-        else:
-            metadata.pop("namespace", None)
-        metadata.setdefault("creationTimestamp", self.now)
+        _restore_written_fields(obj, value, resource_type)
+        self._complete_metadata(obj, resource_type)
         resource_type.strategy.set_defaults(obj)
         if resource_type.custom is not None:
             obj = resource_type.custom.to_storage(obj)
-            metadata = obj["metadata"]
+        metadata = obj["metadata"]
         self._check_invariants(obj, metadata, resource_type)
         if resource_type.group_resource == CRDS:
             self._register_crd(obj)
@@ -150,24 +141,38 @@ class ImportValidator:
             if resource_type.custom is None
             else resource_type
         )
-        try:
-            labels = self._intern_labels(metadata.get("labels"))
-            encoded = encode_object(
-                obj, labels, self._read_selectable_values(storage_type, obj), jsontext.encode_within_limits
-            )
-        except jsontext.JsonError as error:
-            raise InvalidObjectError([FieldError("FieldValueInvalid", "", str(error))]) from None
-        raw = encoded.content
-        if len(raw) > self.max_bytes:
-            reason = f"the object is {len(raw)} bytes, which exceeds the limit of {self.max_bytes} (--max-object-bytes)"
-            raise InvalidObjectError([FieldError("FieldValueTooLong", "", reason)])
+        encoded = self._encode(obj, storage_type)
         key = get_storage_key(resource_type, metadata.get("namespace", ""), metadata["name"])
         if self.table.serves(BLOBS) and len(self.malformed_annotations) < _MAX_ERRORS:
             found = islice(board_annotations.find_errors(resource_type.group_resource, obj), _MAX_ERRORS)
             self.malformed_annotations += [f"{kind} {key}: {error}" for error in found]
         # The selectable fields of a custom resource depend on the CRD that ends up being served.
         reusable = encoded if resource_type.custom is None else None
-        return ValidatedObject(storage_type, key, encoded.uid, raw, line, encoded.owners, reusable), obj
+        return ValidatedObject(storage_type, key, encoded.uid, encoded.content, line, encoded.owners, reusable), obj
+
+    def _complete_metadata(self, obj: JsonObject, resource_type: ResourceType) -> None:
+        metadata = obj.setdefault("metadata", {})
+        metadata.pop("resourceVersion", None)
+        metadata.pop("selfLink", None)
+        if resource_type.namespaced:
+            metadata["namespace"] = metadata.get("namespace") or "default"
+        else:
+            metadata.pop("namespace", None)
+        metadata.setdefault("creationTimestamp", self.now)
+
+    def _encode(self, obj: JsonObject, storage_type: ResourceType) -> EncodedObject:
+        try:
+            labels = self._intern_labels(obj["metadata"].get("labels"))
+            encoded = encode_object(
+                obj, labels, self._read_selectable_values(storage_type, obj), jsontext.encode_within_limits
+            )
+        except jsontext.JsonError as error:
+            raise InvalidObjectError([FieldError("FieldValueInvalid", "", str(error))]) from None
+        size = len(encoded.content)
+        if size > self.max_bytes:
+            reason = f"the object is {size} bytes, which exceeds the limit of {self.max_bytes} (--max-object-bytes)"
+            raise InvalidObjectError([FieldError("FieldValueTooLong", "", reason)])
+        return encoded
 
     def _read_selectable_values(self, resource_type: ResourceType, obj: JsonObject) -> tuple[str, ...]:
         read = self._field_readers.get(resource_type.group_resource)
@@ -202,6 +207,23 @@ class ImportValidator:
         if resource_type.group_resource in self.computed:
             raise SkippedObjectError(f"{kind} ({api_version})", COMPUTED_REASON)
         return resource_type
+
+    def _reject_mistyped_kind(self, value: JsonObject, api_version: str, kind: str) -> None:
+        """Raise InvalidObjectError if an object would be skipped for a typo, and so be missing from the cluster."""
+        group = api_version.rpartition("/")[0]
+        if is_meant_as_node(group, kind, value):
+            meant = self.table.get_by_group_resource(NODES)
+        elif "uid" in (value.get("metadata") or {}) or is_custom_group(group):
+            return  # Some server knows this kind.
+        else:
+            served = {each.kind.lower(): each for each in self.table.list_resource_types(group) if each.is_stored}
+            matches = get_close_matches(kind.lower(), served, n=1, cutoff=0.8)
+            if not matches or served[matches[0]].kind == kind:
+                return
+            meant = served[matches[0]]
+        hint = f"did you mean {meant.kind} in {meant.api_version}?"
+        message = f'no matches for kind "{kind}" in version "{api_version}"; {hint}'
+        raise InvalidObjectError([FieldError("FieldValueNotSupported", "kind", message)])
 
     def _decode(self, value: JsonObject, kind: str, resource_type: ResourceType) -> JsonObject:
         try:
@@ -241,6 +263,18 @@ class ImportValidator:
         for resource_type in build_resource_types(crd, CrdState(crd["metadata"]["name"])):
             self.custom[resource_type.group, resource_type.version, resource_type.kind] = resource_type
             self._types.pop((resource_type.api_version, resource_type.kind), None)
+
+
+def _restore_written_fields(obj: JsonObject, value: JsonObject, resource_type: ResourceType) -> None:
+    """Undo what decoding `value` into `obj` has added or dropped, where kube32 would keep the object as written."""
+    try:
+        resource_type.strategy.after_decode(obj, value)
+    except errors.ApiError as error:
+        causes = (error.details or {}).get("causes", ())
+        raise InvalidObjectError([FieldError(c["reason"], c["field"], c["message"]) for c in causes]) from None
+    if (zeros := workload_counts.ZEROS.get(resource_type.group_resource)) and value.get("status"):
+        saved = {name: zero for name, zero in zeros.items() if value["status"].get(name) == zero}
+        obj["status"] = saved | obj["status"]
 
 
 def _parse_type_meta(value: Any) -> tuple[str, str]:

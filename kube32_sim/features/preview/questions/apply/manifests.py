@@ -21,6 +21,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import ADMIN
 from kube32_sim.apis.apiextensions.decoding import decode_custom_resource
 from kube32_sim.apis.builtin import get_deprecation_warning
+from kube32_sim.apis.unknown_kinds import is_custom_group
 from kube32_sim.apiserver.registry.field_manager import format_last_applied
 from kube32_sim.client.input_problems import InputProblem
 from kube32_sim.client.manifests import Manifest
@@ -31,7 +32,7 @@ from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.results import PreviewError, Workload
 from kube32_sim.features.preview.source.decoding import decode_strictly, describe_unknown_kind, strip_server_fields
 from kube32_sim.features.preview.source.described_nodes import complete_node, index_node_types
-from kube32_sim.features.preview.source.kinds import WORKLOAD_KINDS, get_kind_key, is_custom_group
+from kube32_sim.features.preview.source.kinds import WORKLOAD_KINDS, get_kind_key
 from kube32_sim.features.preview.source.release import runs_real_release
 from kube32_sim.features.preview.warnings import Kind
 from kube32_sim.features.strict.ignored_fields import WarningRules

@@ -6,11 +6,12 @@ from kube32_controllers.common.job import find_finished_condition
 
 from kube32_sim.apimachinery.group_resources import CRD_KIND, JOBS, SERVICES
 from kube32_sim.apimachinery.meta import get_labels, get_nested
+from kube32_sim.apis.unknown_kinds import is_custom_group
 from kube32_sim.apiserver.registry.custom_types import AUTOMANAGED_LABEL
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.questions.apply.manifests import plan_release
 from kube32_sim.features.preview.results import Workload
-from kube32_sim.features.preview.source.kinds import HINT_KINDS, is_custom_group
+from kube32_sim.features.preview.source.kinds import HINT_KINDS
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.storage.objects import StoredObject
 
