@@ -162,3 +162,30 @@ def test_taint_that_is_tolerated_for_minutes_does_not_end_the_preview_early(prev
     result = preview_files([machine("a", taints=[TAINT])], [deployment], output="table")
     assert "keeps evicting" not in result.stdout
     assert "would not finish" in result.stderr
+
+
+def build_rejected_and_large_deployments() -> list[JsonObject]:
+    """Return two replicas that every kubelet rejects, and four that each need a node of their own."""
+    rejected = workload("web", securityContext={"sysctls": [{"name": "kernel.msgmax", "value": "1"}]})
+    large = workload("large")
+    rejected["spec"]["replicas"], large["spec"]["replicas"] = 2, 4
+    for deployment, memory in ((rejected, "1Mi"), (large, "9Gi")):
+        deployment["spec"]["template"]["spec"]["containers"][0]["resources"] = {"requests": {"memory": memory}}
+    return [rejected, large]
+
+
+def test_search_for_nodes_counts_each_replica_of_a_failing_deployment_once(tmp_path, run_cli):
+    app = write_export(tmp_path / "app.json", build_rejected_and_large_deployments())
+    result = run_cli("preview", "--profile", "kubernetes", "--nodes", "2", "--nodes-needed", "-f", app)
+    assert result.stdout.splitlines()[0] == (
+        "No. These pods would not run, for the reasons below: default/web-0, default/web-1. "
+        "All other pods fit with 2 more nodes."
+    )
+
+
+def test_search_for_nodes_ignores_the_retries_of_a_deployment_that_already_fails(run_cli):
+    with Cluster(profile="kubernetes", clock="virtual", nodes="linux=2") as cluster:
+        cluster.apply(build_rejected_and_large_deployments())
+        cluster.advance(2)
+        result = run_cli("preview", "--server", cluster.url, "--nodes-needed")
+    assert result.stdout.splitlines()[0] == "All pods fit with 2 more nodes."

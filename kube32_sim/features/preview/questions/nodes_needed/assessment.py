@@ -1,13 +1,14 @@
 """Judge what a plan with new nodes has achieved."""
 
 from collections import Counter
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Container, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import NamedTuple
 
 from kube32_controllers.common.util.unbinding import is_daemon_pod
 
 from kube32_sim.apimachinery.group_resources import PODS
+from kube32_sim.features.preview.cluster_copy.change_log import ChangeLog
 from kube32_sim.features.preview.cluster_copy.node_templates import NodeTemplate
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_refused_by_kubelet
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
@@ -57,6 +58,7 @@ class Assessment:
         unplaced: The keys of the pods that do not run, or that were lost on the way.
         without_room: The keys of those for which more nodes could make a difference.
         failures: The problems of the manifests other than their pods that do not run.
+        implied_failures: Further ones, which become `failures` once every pod has a node.
     """
 
     plan: Plan
@@ -66,6 +68,7 @@ class Assessment:
     unplaced: Sequence[str]
     without_room: Collection[str]
     failures: Sequence[str]
+    implied_failures: Sequence[str] = ()
 
     @property
     def total(self) -> int:
@@ -75,14 +78,14 @@ class Assessment:
     def shortfall(self) -> Shortfall:
         # A broken DaemonSet has one more broken pod on each new node, which must not cancel out the room that it adds.
         broken = {self.placements[key].pod.workload for key in self.unplaced if key not in self.without_room}
-        return Shortfall(len(self.without_room) + len(broken) + len(self.failures))
+        return Shortfall(len(self.without_room) + len(broken) + len(self.failures) + len(self.implied_failures))
 
 
 def assess(cluster: ClusterCopy, plan: Plan, outcome: Outcome) -> Assessment:
     """Describe the copy in which a plan has just been carried out."""
     store = cluster.store
     prediction = outcome.prediction
-    reporter = PlacementReporter(cluster, {})
+    reporter = PlacementReporter(cluster, {}, ignored_failures=cluster.loaded.failing_controllers)
     described = {item.pod.key for item in prediction.placements}
     # The prediction lacks the pods that other workloads were already unable to create.
     undescribed = (item for item in reporter.list_placements() if item.pod.key not in described)
@@ -94,14 +97,38 @@ def assess(cluster: ClusterCopy, plan: Plan, outcome: Outcome) -> Assessment:
     pods = {pod.key: pod for pod in (*waiting, *placed) if pod.key not in described and not pod.deleting}
     created = filter(None, map(store.get_by_uid, outcome.logs[0].created))
     pods |= {pod.key: pod for pod in created if pod.key not in described and not pod.deleting}
-    others = [reporter.describe_existing(pod) for pod in pods.values() if pod.uid not in replaced]
+    uncounted = replaced.union(
+        _iter_repeated_failures(cluster, outcome.logs), *(_iter_retries(log, described) for log in outcome.logs)
+    )
+    others = [reporter.describe_existing(pod) for pod in pods.values() if pod.uid not in uncounted]
     placements = {item.pod.key: item for item in (*prediction.placements, *denied, *others)}
     failing = [key for key, item in placements.items() if not item.would_run]
     lost = [*outcome.unreplaced, *(victim.pod for victim in outcome.victims if victim.phase != "Pending")]
     unplaced = list(dict.fromkeys((*failing, *lost)))
     without_room = {key for key in unplaced if key in lost or _lacks_room(cluster, placements[key])}
     failures = replace(prediction, placements=()).list_problems()
-    return Assessment(plan, _list_additions(cluster, plan), placements, others, unplaced, without_room, failures)
+    additions = _list_additions(cluster, plan)
+    return Assessment(
+        plan, additions, placements, others, unplaced, without_room, failures, prediction.implied_failures
+    )
+
+
+def _iter_retries(log: ChangeLog, described: Container[str]) -> Iterator[str]:
+    """Yield the UIDs of the successive replacements of failed pods. The `described` pod already stands for them."""
+    for first, record in log.created.items():
+        uid = first
+        while record.latest.key in described and uid in log.replacements and uid not in log.preemptors:
+            uid = log.replacements[uid]
+            yield uid
+
+
+def _iter_repeated_failures(cluster: ClusterCopy, logs: Sequence[ChangeLog]) -> Iterator[str]:
+    """Yield the UIDs of the failed pods of controllers that failed even before. Only some trials see them retry."""
+    for log in logs:
+        for uid, record in log.created.items():
+            has_failed = record.latest.get_field_value("status.phase") == "Failed"
+            if has_failed and not cluster.loaded.failing_controllers.isdisjoint(record.latest.owners):
+                yield uid
 
 
 def _lacks_room(cluster: ClusterCopy, placement: Placement) -> bool:
