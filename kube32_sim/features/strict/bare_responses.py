@@ -82,9 +82,10 @@ def _shape_node(node: JsonObject) -> JsonObject:
     shaped = node | {"spec": _get_shown_spec(node)}
     metadata = node["metadata"]
     if "annotations" in metadata and EMPTIED_SPEC in metadata["annotations"]:
-        shaped["metadata"] = omit_fields(metadata, ("annotations",))
-        if others := omit_fields(metadata["annotations"], (EMPTIED_SPEC,)):
-            shaped["metadata"]["annotations"] = others
+        shaped["metadata"] = metadata = metadata | {"annotations": dict(metadata["annotations"])}
+        del metadata["annotations"][EMPTIED_SPEC]
+        if not metadata["annotations"]:
+            del metadata["annotations"]
     elif not shaped["spec"]:
         del shaped["spec"]
     return shaped
