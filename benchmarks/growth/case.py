@@ -1,5 +1,6 @@
 """Declare the cases of the growth benchmark, and time their work."""
 
+import cProfile
 import gc
 import hashlib
 import time
@@ -27,21 +28,27 @@ class Run:
     """One run of a case.
 
     Attributes:
-        seconds: The CPU time of the timed blocks.
+        cost: The CPU seconds of the timed blocks, or with `counts_calls` their function calls in all threads.
         digest: A hash of the objects that the case's cluster ended with.
     """
 
-    def __init__(self, size: int) -> None:
+    def __init__(self, size: int, *, counts_calls: bool = False) -> None:
         self.size = size
-        self.seconds = 0.0
+        self._counts_calls = counts_calls
+        self.cost = 0.0
         self.digest = ""
 
     @contextmanager
     def timed(self) -> Iterator[None]:
         gc.collect()  # Otherwise a short block may pay for a collection that its setup has made due.
-        started = time.process_time()
-        yield
-        self.seconds += time.process_time() - started
+        if self._counts_calls:
+            with cProfile.Profile() as profile:
+                yield
+            self.cost += sum(entry.callcount for entry in profile.getstats())
+        else:
+            started = time.process_time()
+            yield
+            self.cost += time.process_time() - started
 
     @contextmanager
     def cluster(self, **options: Unpack[OptionKeywords]) -> Iterator[Kube32]:

@@ -94,15 +94,22 @@ def fail_the_probes_on_each_node(run: Run) -> None:
         check(not kube32.get("daemonset/app")["status"].get("numberReady"), "a pod is still ready")
 
 
-@case("firmware", 20, "boards")
-def roll_out_firmware(run: Run) -> None:
+def upload_firmware(kube32: Kube32) -> str:
+    """Upload an image, and return its SHA-256 digest."""
     image = b"kube32-version:v2.0.0\0"
     digest = hashlib.sha256(image).hexdigest()
-    with run.cluster(nodes=run.size) as kube32, closing(HTTPConnection("127.0.0.1", kube32.port)) as connection:
+    with closing(HTTPConnection("127.0.0.1", kube32.port)) as connection:
         connection.request(
             "PUT", f"/apis/kube32.io/v1/firmware/image?offset=0&size={len(image)}&sha256={digest}", image
         )
         check(connection.getresponse().status < 300, "the upload failed")
+    return digest
+
+
+@case("firmware", 20, "boards")
+def roll_out_firmware(run: Run) -> None:
+    with run.cluster(nodes=run.size) as kube32:
+        digest = upload_firmware(kube32)
         with run.timed():
             kube32.apply(build_object("kube32.io/v1", "FirmwareRollout", "v2", spec={"sha256": digest}))
             kube32.wait_for("firmwarerollout/v2", "jsonpath={.status.phase}=Complete", timeout="24h")
