@@ -1,6 +1,7 @@
 """Warn about the side effects of an experiment, and about the pods that the copy leaves out."""
 
 from collections.abc import Collection
+from functools import partial
 
 from kube32_sim.apimachinery.meta import get_controller_of, get_namespaced_name
 from kube32_sim.apimachinery.types import JsonObject
@@ -30,14 +31,23 @@ class Audit:
 
     With `expects_room`, a lack of room for future pods is reported even if the change did not cause it.
     `is_partial` means that the manifests are applied without their workloads, so that Services may still lack pods.
+    Without `with_future_jobs`, the room of CronJobs' next runs and of suspended Jobs is not checked.
     """
 
-    def __init__(self, cluster: ClusterCopy, *, expects_room: bool = False, is_partial: bool = False) -> None:
+    def __init__(
+        self,
+        cluster: ClusterCopy,
+        *,
+        expects_room: bool = False,
+        is_partial: bool = False,
+        with_future_jobs: bool = True,
+    ) -> None:
+        self._list_future_pods = partial(list_future_pods, cluster, with_jobs=with_future_jobs)
         self._is_partial = is_partial
         self._cluster = cluster
         self.new_pod_checks = NewPodChecks(cluster)
         self._earlier_backends = {backend.name for backend in cluster.backends}
-        self._future_pods = [] if expects_room else list_future_pods(cluster, list_omitted_pods(cluster))
+        self._future_pods = [] if expects_room else self._list_future_pods(list_omitted_pods(cluster))
         self._shortages = count_shortages(self._future_pods, cluster.scheduler.algorithm)
 
     def report(self, fates: PodFates, reported: Collection[str]) -> None:
@@ -60,7 +70,7 @@ class Audit:
                 cluster.warnings.add(Kind.OTHER_POD_REPLACED, key)
             elif fate is Fate.NOT_PLACED:
                 cluster.warnings.add(Kind.OTHER_POD_NOT_RUNNING, key)
-        self._future_pods = list_future_pods(cluster, fates.left_out.values())
+        self._future_pods = self._list_future_pods(fates.left_out.values())
         self._report_omissions(fates)
         self.report_shortages(cluster.scheduler.algorithm, cluster.warnings)
         self.new_pod_checks.report(fates, cluster.warnings)

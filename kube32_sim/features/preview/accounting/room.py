@@ -38,7 +38,9 @@ class Shortage(NamedTuple):
     victims: frozenset[str] = frozenset()
 
 
-def list_future_pods(cluster: ClusterCopy, omitted: Iterable[tuple[StoredObject, Omission]]) -> list[FuturePod]:
+def list_future_pods(
+    cluster: ClusterCopy, omitted: Iterable[tuple[StoredObject, Omission]], *, with_jobs: bool = True
+) -> list[FuturePod]:
     """Return the pods that will need a node later, starting with the `omitted` pods. See `MAX_FUTURE_PODS`."""
     # The order decides which pod lacks room, so it must be the same before and after the change.
     waiting = sorted((item for item in omitted if item[1] in NEEDS_ROOM), key=lambda item: item[0].key)
@@ -46,7 +48,8 @@ def list_future_pods(cluster: ClusterCopy, omitted: Iterable[tuple[StoredObject,
         FuturePod(omission, stored.key, make_schedulable(cluster, stored.get_object()), exists=True)
         for stored, omission in waiting[:MAX_FUTURE_PODS]
     ]
-    planned = chain(_iter_stopping_pods(cluster), _iter_waiting_replicas(cluster), _iter_job_pods(cluster))
+    job_pods = _iter_job_pods(cluster) if with_jobs else ()
+    planned = chain(_iter_stopping_pods(cluster), _iter_waiting_replicas(cluster), job_pods)
     return [*existing, *islice(planned if cluster.traits.has_upstream_workloads else (), MAX_FUTURE_PODS)]
 
 

@@ -12,6 +12,7 @@ from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.accounting.omissions import Omission
 from kube32_sim.features.preview.cluster_copy.change_log import list_workload_pods
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
+from kube32_sim.features.preview.questions.apply.application import ApplyOptions
 from kube32_sim.features.preview.questions.apply.manifests import check_manifests
 from kube32_sim.features.preview.questions.plans.steps import ApplyManifests
 from kube32_sim.features.preview.questions.plans.trial import carry_out
@@ -21,6 +22,8 @@ from kube32_sim.storage.objects import StoredObject
 
 # The CronJob has had the server's warnings itself, and a run takes the room of other future pods only for a while.
 _IRRELEVANT_WARNINGS = (Kind.SERVER, Kind.NO_ROOM)
+# Checking the room of every CronJob in the trial of each would take quadratic time, for warnings that are dropped.
+_OPTIONS = ApplyOptions(with_future_jobs=False)
 
 
 class _Run(NamedTuple):
@@ -83,7 +86,7 @@ class CronJobCheck:
                     await cluster.store.delete(PODS, pod.key, lambda current: None)
             await cluster.settle()
             cluster.experiment.warnings = Warnings()
-            outcome = await carry_out(cluster, [ApplyManifests([job])])
+            outcome = await carry_out(cluster, [ApplyManifests([job])], options=_OPTIONS)
             prediction = await outcome.check_further()
         names = {f"Job/{job.name}": f"CronJob/{cron_job.name}"}
         warnings = [_rename(item, names) for item in prediction.warnings if item.kind not in _IRRELEVANT_WARNINGS]

@@ -71,7 +71,7 @@ class ApplyOptions(NamedTuple):
 
     Attributes:
         details: Each placement has the results of all nodes, or of the best `limit` nodes if that is not 0.
-        expects_room, is_partial: See `Audit`.
+        expects_room, is_partial, with_future_jobs: See `Audit`.
         runs_cron_jobs: The caller tries the CronJobs afterwards, so no warning says that they are skipped.
     """
 
@@ -80,6 +80,7 @@ class ApplyOptions(NamedTuple):
     expects_room: bool = False
     is_partial: bool = False
     runs_cron_jobs: bool = False
+    with_future_jobs: bool = True
 
 
 DEFAULT_OPTIONS = ApplyOptions()
@@ -96,7 +97,12 @@ class Application:
     def __init__(self, cluster: ClusterCopy, manifests: Sequence[Manifest], options: ApplyOptions) -> None:
         self._cluster = cluster
         self._options = options
-        self._audit = Audit(cluster, expects_room=options.expects_room, is_partial=options.is_partial)
+        self._audit = Audit(
+            cluster,
+            expects_room=options.expects_room,
+            is_partial=options.is_partial,
+            with_future_jobs=options.with_future_jobs,
+        )
         self._manifests = manifests
         self._applier = Applier(cluster)
         self._running_workloads = RunningWorkloadCheck(cluster, self._applier, manifests)
