@@ -71,7 +71,8 @@ def test_unchanged_cron_job_only_gets_a_warning_about_its_room(passing_preview):
 
 
 def test_changed_cron_job_is_run(failing_preview):
-    failing_preview([MACHINE, cron_job()], [cron_job(spec=job_spec("5"))])
+    stderr = failing_preview([MACHINE, cron_job()], [cron_job(spec=job_spec("5"))])
+    assert "a run of CronJob/backup would fail: 0/1 nodes are available: 1 Insufficient cpu" in stderr
 
 
 def test_run_comes_after_the_other_manifests_and_leaves_their_placements_alone(preview_files):
