@@ -12,6 +12,7 @@ from tests.integration.features.preview.acting.scenarios import (
     CONTROL_PLANE,
     HARDWARE,
     HOSTNAME,
+    RELEASE_0_2,
     RELEASES_0_2,
     RUNS_AS,
     WASM_IMAGE,
@@ -36,9 +37,12 @@ def generate_fleet(rng: random.Random, scheduler: str) -> Scenario:
     """Return two to five nodes of up to three types in up to four zones, and workloads that rarely fit on them."""
     has_boards = scheduler != "kubernetes"
     options = rng.choice(({}, {"strict": True})) if scheduler == "kube32" else {"profile": scheduler}
-    boards, scale = BOARDS, 1
+    boards = BOARDS
     if scheduler in RELEASES_0_2:
-        options, boards, scale = {"firmware": "0.2"}, LARGE_BOARDS, 1 if scheduler == HARDWARE else 15
+        options = {"firmware": "0.2"}
+        boards = LARGE_BOARDS
+    # Larger boards need larger pods to fill them, unless the pods compete for hardware instead.
+    memory_scale = 15 if scheduler == RELEASE_0_2 else 1
     types = rng.sample(boards if has_boards else MACHINES, rng.randint(2, 3))
     zones = "abcd"[: rng.randint(2, 4)]
     nodes = []
@@ -60,7 +64,7 @@ def generate_fleet(rng: random.Random, scheduler: str) -> Scenario:
         elif scheduler != "kube32" and rng.random() < 0.2:
             terms = [{"topologyKey": HOSTNAME, "labelSelector": {"matchLabels": {"app": name}}}]
             spec["affinity"] = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": terms}}
-        memory = f"{scale * rng.choice((40, 60, 80, 100, 140))}{unit}"
+        memory = f"{memory_scale * rng.choice((40, 60, 80, 100, 140))}{unit}"
         workload = build_workload("Deployment", name, memory, rng.randint(2, 5), image, **spec)
         if scheduler == HARDWARE:
             add_hardware(rng, workload)
