@@ -25,6 +25,7 @@ from tests.support.cpu_times import (  # noqa: F401 - hooks
 from tests.support.etcd import Etcd, running_etcd
 from tests.support.rare_collections import pytest_collection_finish  # noqa: F401 - a hook
 from tests.support.servers import ADMIN_TOKEN, Server, admin_token_file, running_server
+from tests.support.signing_keys import reuse_signing_keys  # noqa: F401 - a fixture
 from tests.support.suites import (  # noqa: F401 - hooks
     is_regular_suite,
     pytest_collection_modifyitems,

@@ -83,9 +83,7 @@ class MixedCluster:
 
 
 @pytest.fixture
-def mixed(connect_kubelet, tmp_path, monkeypatch):
-    # Generating a key would take much of each test's time, and no test here signs a token.
-    monkeypatch.setattr("kube32_sim.cluster.credentials.generate_key_pem", bytes)
+def mixed(connect_kubelet, tmp_path):
     with ExitStack() as cleanup:
         yield MixedCluster(connect_kubelet, cleanup, f"sqlite:{tmp_path}/state.db")
 

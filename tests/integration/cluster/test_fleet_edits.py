@@ -25,10 +25,8 @@ TAINT = {"key": "wet", "effect": "NoSchedule"}
 
 
 @pytest.fixture
-def start(tmp_path, monkeypatch):
+def start(tmp_path):
     """Return a function that builds a cluster on the test's store, with a file of `entries` or else a `count`."""
-    # Generating a key would take most of each test's time, and no test here signs a token.
-    monkeypatch.setattr("kube32_sim.cluster.credentials.generate_key_pem", bytes)
 
     def build(*entries, count=2):
         nodes = write_fleet(tmp_path / "fleet.yaml", *entries) if entries else count

@@ -15,8 +15,6 @@ from tests.support.etcd import fresh_prefix
 @pytest.fixture(autouse=True)
 def directory(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    # Generating a key would take most of each test's time, and no test here signs a token.
-    monkeypatch.setattr("kube32_sim.cluster.credentials.generate_key_pem", bytes)
 
 
 @pytest.fixture

@@ -3,13 +3,11 @@
 import socket
 import tempfile
 from collections.abc import Iterator
-from functools import cache
 from pathlib import Path
 
 import pytest
 
 from kube32_sim import Cluster
-from kube32_sim.apis.core import service_account_tokens
 from kube32_sim.kubelet.runtime.local import manager, view
 from kube32_sim.testing import Kube32
 from tests.support.handles import get_engine
@@ -17,14 +15,6 @@ from tests.support.local_programs import (
     IMAGE,
     OPTIONS,
 )
-
-generate_key_once = cache(service_account_tokens._generate_key)
-
-
-@pytest.fixture(autouse=True)
-def shared_signing_key(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Let the clusters share a key. Each program gets a token, and new RSA keys took a quarter of these tests' time."""
-    monkeypatch.setattr(service_account_tokens, "_generate_key", generate_key_once)
 
 
 @pytest.fixture
