@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from kube32_sim.cli.arguments import PROGRAM_ENV_VAR
+from tests.support.plugin import DISABLED_PLUGINS
 from tests.support.programs import DEFAULT_KUBECTL, HELM, SINGLE_THREADED
 from tests.support.servers import CLONE, command_environment
 from tests.support.waiting import WAIT_TIMEOUT
@@ -60,7 +61,13 @@ def user_environment(home: Path, kubeconfig: Path) -> dict[str, str]:
     programs = (DEFAULT_KUBECTL.path(), HELM[4].path(), sys.executable)
     directories = (*(Path(program).parent for program in programs), os.environ["PATH"])
     path = os.pathsep.join(map(str, directories))
-    return command_environment(HOME=str(home), PATH=path, KUBECONFIG=str(kubeconfig), **SINGLE_THREADED)
+    return command_environment(
+        HOME=str(home),
+        PATH=path,
+        KUBECONFIG=str(kubeconfig),
+        PYTEST_ADDOPTS=" ".join(DISABLED_PLUGINS),  # A reader has none of our test tools, which are slow to import.
+        **SINGLE_THREADED,
+    )
 
 
 def run(command: str, environment: dict[str, str]) -> str:

@@ -11,7 +11,15 @@ from tests.support.programs import DEFAULT_KUBECTL
 from tests.support.servers import CLONE
 
 SETTINGS = "[pytest]\nasyncio_default_fixture_loop_scope = function\n"
-_UNUSED_PLUGINS = ("schemathesis", "cacheprovider", "hypothesispytest", "pytest-kind", "pytest-kubernetes", "fakefs")
+_UNUSED_PLUGINS = (
+    "anyio",
+    "cacheprovider",
+    "fakefs",
+    "hypothesispytest",
+    "pytest-kind",
+    "pytest-kubernetes",
+    "schemathesis",
+)
 DISABLED_PLUGINS = tuple(f"-pno:{name}" for name in _UNUSED_PLUGINS)
 _OWN_PLUGIN = "rare_collections"
 
@@ -28,21 +36,26 @@ def install_entry_points(directory: Path) -> Path:
     return directory
 
 
+def set_up_environment(monkeypatch: pytest.MonkeyPatch, entry: Path) -> None:
+    """Make pytest subprocesses find the plugin and kubectl, using the empty directory `entry`."""
+    folders = (CLONE, CLONE / "controllers", install_entry_points(entry))
+    shutil.copy(Path(__file__).with_name(f"{_OWN_PLUGIN}.py"), entry)
+    monkeypatch.setenv("PYTEST_PLUGINS", _OWN_PLUGIN)  # With -p, reports would mention it.
+    monkeypatch.setenv("PYTHONPATH", os.pathsep.join(map(str, folders)), prepend=os.pathsep)
+    monkeypatch.setenv("PATH", str(Path(DEFAULT_KUBECTL.path()).parent), prepend=os.pathsep)
+    # With CI or BUILD_NUMBER set, pytest repeats each failure's whole message in its summary.
+    for name in ("KUBECONFIG", "KUBECACHEDIR", "PYTEST_ADDOPTS", "CI", "BUILD_NUMBER"):
+        monkeypatch.delenv(name, raising=False)
+
+
 class Suite:
     """A temporary user project whose tests use the plugin."""
 
     def __init__(self, pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch, entry: Path) -> None:
         self.home = pytester.path
         self._pytester = pytester
-        folders = (CLONE, CLONE / "controllers", install_entry_points(entry))
+        set_up_environment(monkeypatch, entry)
         self.distribution = next(entry.glob("*.dist-info"))
-        shutil.copy(Path(__file__).with_name(f"{_OWN_PLUGIN}.py"), entry)
-        monkeypatch.setenv("PYTEST_PLUGINS", _OWN_PLUGIN)  # With -p, reports would mention it.
-        monkeypatch.setenv("PYTHONPATH", os.pathsep.join(map(str, folders)), prepend=os.pathsep)
-        monkeypatch.setenv("PATH", str(Path(DEFAULT_KUBECTL.path()).parent), prepend=os.pathsep)
-        # With CI or BUILD_NUMBER set, pytest repeats each failure's whole message in its summary.
-        for name in ("KUBECONFIG", "KUBECACHEDIR", "PYTEST_ADDOPTS", "CI", "BUILD_NUMBER"):
-            monkeypatch.delenv(name, raising=False)
         self.settings(SETTINGS)
 
     def settings(self, text: str) -> None:

@@ -107,7 +107,8 @@ class Clone:
         return list(files)
 
     def run(self, *arguments: str) -> subprocess.CompletedProcess[str]:
-        options = ("--junitxml=report.xml", "--continue-on-collection-errors", "--tb=short")
+        # For the other styles of traceback, pytest would parse megabytes of the client's source at each failure.
+        options = ("--junitxml=report.xml", "--continue-on-collection-errors", "--tb=native")
         return subprocess.run(
             [sys.executable, "-m", "pytest", f"--basetemp={self.root.parent / 'tmp'}", *options, *arguments],
             cwd=self.root,

@@ -1,10 +1,9 @@
 """A started program fails its test through its return value, or through an asyncio crash that nothing retrieves."""
 
-from collections.abc import Sequence
-
 import pytest
 
 from tests.support.plugin import SETTINGS, Suite
+from tests.support.shared_runs import SharedRun, run_together
 
 RETURN_VALUES = """
 import asyncio, sys, time, pytest
@@ -202,94 +201,103 @@ if __name__ == "__main__":
 TASKS = """
 import programs, pytest
 
-@pytest.mark.parametrize("name", {names})
-def test_it(kube32, name):
+@pytest.mark.parametrize("name", {checked})
+def test_checked(kube32, name):
     kube32.start({program})
     kube32.advance("1m")
+
+@pytest.mark.parametrize("name", {unchecked})
+def test_unchecked(kube32, name):
+    kube32.start({program}, check=False)
+    kube32.advance("1m")
 """
+SHARED_CLOCK = "kube32_clock = shared\nkube32_nodes = 0\n"
+
+# If the crashed task is still referenced, the program is judged at its stop, which is an error of the teardown.
+UNRETRIEVED_CRASHES = {
+    "dropped": "failed",
+    "gathered_and_dropped": "error",
+    "shielded_and_dropped": "failed",
+    "in_server": "failed",
+    "kept_until_return": "failed",
+    "kept_until_stop": "error",
+    "built_directly": "failed",
+    "built_directly_and_kept": "failed",
+    "job_dropped": "failed",
+    "job_kept_until_stop": "error",
+    "submitted_and_dropped": "failed",
+    "submitted_and_kept_until_stop": "error",
+}
+RETRIEVED_CRASHES = [
+    "retrieved_late",
+    "retrieved_at_stop",
+    "shielded_and_awaited",
+    "gathered_until_stop",
+    "built_directly_and_awaited",
+    "job_awaited",
+    "submitted_and_retrieved",
+    "submitted_and_retrieved_late",
+    "submitted_and_awaited",
+]
+CRASHED_CALLBACKS = ["callback_soon", "callback_later"]
+CRASHES_AT_THE_STOP = ["crashing_at_stop", "callback_at_stop"]
+CANCELLATIONS = ["gathered_and_cancelled", "submitted_and_cancelled", "callback_of_cancelled_task", "exit_in_task"]
+UNCHECKED_CRASHES = [
+    "dropped",
+    "kept_until_stop",
+    "kept_until_return",
+    "built_directly",
+    "in_server",
+    "gathered_and_dropped",
+    "job_dropped",
+    "submitted_and_dropped",
+]
+ERROR = "LookupError: the task's*"
+CALLBACK_CRASHED = "a callback of its event loop crashed*"
 
 
-@pytest.fixture
-def shared(suite: Suite) -> Suite:
-    suite.settings(f"{SETTINGS}kube32_clock = shared\nkube32_nodes = 0\n")
-    return suite
-
-
-def test_nonzero_integer_from_a_function_fails_the_test(shared: Suite) -> None:
-    shared.write(test_it=RETURN_VALUES)
-    result = shared.run()
+def test_nonzero_integer_from_a_function_fails_the_test(suite: Suite) -> None:
+    suite.settings(SETTINGS + SHARED_CLOCK)
+    suite.write(test_it=RETURN_VALUES)
+    result = suite.run()
     result.assert_outcomes(failed=5, passed=6)
     result.stdout.fnmatch_lines(["SystemExit: 4", "hint: *check=False*", "_* test_unchecked_exception _*"])
     result.stdout.fnmatch_lines(["it returned 1, *", "it returned -1, *", "it returned 3, *"])
 
 
-as_function_and_script = pytest.mark.parametrize(
-    "program",
-    ["getattr(programs, name)", pytest.param("'programs.py', name", marks=pytest.mark.slow)],
+@pytest.fixture(
+    scope="module",
+    params=["getattr(programs, name)", pytest.param("'programs.py', name", marks=pytest.mark.slow)],
     ids=["function", "script"],
 )
+def run(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> SharedRun:
+    """Start each of the programs in a test of its own."""
+    checked = [*UNRETRIEVED_CRASHES, *RETRIEVED_CRASHES, *CRASHED_CALLBACKS, *CRASHES_AT_THE_STOP, *CANCELLATIONS]
+    tests = TASKS.format(program=request.param, checked=checked, unchecked=[*UNCHECKED_CRASHES, "callback_soon"])
+    return run_together(tmp_path_factory, {"programs": PROGRAMS, "test_it": tests}, SHARED_CLOCK)
 
 
-def run_programs(suite: Suite, program: str, names: Sequence[str]) -> pytest.RunResult:
-    suite.write(programs=PROGRAMS, test_it=TASKS.format(program=program, names=names))
-    return suite.run("--show-capture=no")
+@pytest.mark.parametrize("name", UNRETRIEVED_CRASHES)
+def test_crash_that_nothing_retrieves_fails_the_test(run: SharedRun, name: str) -> None:
+    case = run[f"test_it::test_checked[{name}]"]
+    case.assert_outcome(UNRETRIEVED_CRASHES[name], "one of its tasks crashed*", ERROR)
+    assert case.report.count("pass check=False to start()") == 1
 
 
-def assert_crashed(result: pytest.RunResult, names: Sequence[str], reason: str = "one of its tasks crashed") -> None:
-    for name in names:
-        result.stdout.fnmatch_lines([f"_* *test_it?{name}? _*", f"{reason}*", "LookupError: the task's*"])
+@pytest.mark.parametrize("name", [*RETRIEVED_CRASHES, *CRASHES_AT_THE_STOP, *CANCELLATIONS])
+def test_retrieved_crash_or_cancellation_or_crash_at_the_stop_passes(run: SharedRun, name: str) -> None:
+    run[f"test_it::test_checked[{name}]"].assert_outcome("passed")
 
 
-@as_function_and_script
-def test_crashed_task_fails_the_test_unless_its_exception_is_retrieved(shared: Suite, program: str) -> None:
-    dropped = ["dropped", "gathered_and_dropped", "shielded_and_dropped", "in_server"]
-    crashing = [*dropped, "kept_until_return", "kept_until_stop"]
-    retrieved = ["retrieved_late", "retrieved_at_stop", "shielded_and_awaited", "gathered_until_stop"]
-    harmless = [*retrieved, "gathered_and_cancelled", "crashing_at_stop", "exit_in_task"]
-    result = run_programs(shared, program, crashing + harmless)
-    # A program that keeps a task is judged at its stop, which is part of the teardown.
-    result.assert_outcomes(failed=4, errors=2, passed=9)
-    assert result.stdout.str().count("pass check=False to start()") == 6
-    assert_crashed(result, crashing)
+@pytest.mark.parametrize("name", CRASHED_CALLBACKS)
+def test_crashed_callback_fails_the_test(run: SharedRun, name: str) -> None:
+    run[f"test_it::test_checked[{name}]"].assert_outcome("failed", CALLBACK_CRASHED, ERROR)
 
 
-@as_function_and_script
-def test_crash_of_a_directly_built_task_fails_the_test(shared: Suite, program: str) -> None:
-    crashing = ["built_directly", "built_directly_and_kept"]
-    result = run_programs(shared, program, [*crashing, "built_directly_and_awaited"])
-    result.assert_outcomes(failed=2, passed=1)
-    assert_crashed(result, crashing)
+@pytest.mark.parametrize("name", UNCHECKED_CRASHES)
+def test_unchecked_program_may_leave_exceptions_unretrieved(run: SharedRun, name: str) -> None:
+    run[f"test_it::test_unchecked[{name}]"].assert_outcome("passed")
 
 
-@as_function_and_script
-def test_unretrieved_crash_in_an_executor_fails_the_test(shared: Suite, program: str) -> None:
-    crashing = ["job_dropped", "job_kept_until_stop"]
-    result = run_programs(shared, program, [*crashing, "job_awaited"])
-    result.assert_outcomes(failed=1, errors=1, passed=2)
-    assert_crashed(result, crashing)
-
-
-@as_function_and_script
-def test_unretrieved_crash_of_a_coroutine_from_another_thread_fails_the_test(shared: Suite, program: str) -> None:
-    crashing = ["submitted_and_dropped", "submitted_and_kept_until_stop"]
-    retrieved = ["submitted_and_retrieved", "submitted_and_retrieved_late", "submitted_and_awaited"]
-    result = run_programs(shared, program, [*crashing, *retrieved, "submitted_and_cancelled"])
-    result.assert_outcomes(failed=1, errors=1, passed=5)
-    assert_crashed(result, crashing)
-
-
-@as_function_and_script
-def test_crashed_callback_fails_the_test_unless_the_stop_has_begun(shared: Suite, program: str) -> None:
-    crashing = ["callback_soon", "callback_later"]
-    result = run_programs(shared, program, [*crashing, "callback_of_cancelled_task", "callback_at_stop"])
-    result.assert_outcomes(failed=2, passed=2)
-    assert_crashed(result, crashing, "a callback of its event loop crashed")
-
-
-@as_function_and_script
-def test_unchecked_program_may_leave_exceptions_unretrieved(shared: Suite, program: str) -> None:
-    tasks = ["dropped", "kept_until_stop", "kept_until_return", "built_directly", "in_server"]
-    futures = ["gathered_and_dropped", "job_dropped", "submitted_and_dropped"]
-    result = run_programs(shared, f"{program}, check=False", [*tasks, *futures, "callback_soon"])
-    result.assert_outcomes(failed=1, passed=8)
-    assert_crashed(result, ["callback_soon"], "a callback of its event loop crashed")
+def test_crashed_callback_of_an_unchecked_program_fails_the_test(run: SharedRun) -> None:
+    run["test_it::test_unchecked[callback_soon]"].assert_outcome("failed", CALLBACK_CRASHED, ERROR)

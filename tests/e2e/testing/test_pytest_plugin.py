@@ -132,7 +132,7 @@ AUTO = ASYNC_SCENARIO + (
 @pytest.mark.slow
 def test_fixture_works_with_asyncio_and_anyio_markers(suite: Suite) -> None:
     suite.write(test_strict=STRICT, test_anyio=ANYIO)
-    suite.run("--asyncio-mode=strict").assert_outcomes(passed=2)
+    suite.run("-panyio", "--asyncio-mode=strict").assert_outcomes(passed=2)
 
 
 @pytest.mark.slow

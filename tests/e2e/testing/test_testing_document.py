@@ -10,6 +10,7 @@ from kube32_sim.testing import AsyncKube32, Kube32
 from tests.support.documents import Page, blocks, find_block
 from tests.support.plugin import Suite
 from tests.support.servers import CLONE
+from tests.support.shared_runs import SharedRun, run_together
 from tests.support.shown_projects import (
     GUIDE,
     KUBELET_GUIDE,
@@ -69,84 +70,22 @@ def test_role_check_finds_a_missing_verb(suite: Suite) -> None:
     result.stdout.fnmatch_lines(["E *the Role does not allow list pods in default", "FAILED test_incomplete.py*"])
 
 
+def build_role_check(call: str, resource: str, rule: str) -> str:
+    """Return the example with another program, and with a Role that has this rule for this resource."""
+    source = ROLE_CHECK.replace('client.CoreV1Api().list_namespaced_pod("default")', call)
+    return source.replace("resources: [pods], verbs: [list]", f"resources: [{resource}], {rule}")
+
+
+def bind_role_to_group(group: str) -> str:
+    return ROLE_CHECK.replace("kind: ServiceAccount, name: robot, namespace: default", f"kind: Group, name: '{group}'")
+
+
 CONFIG_MAP = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a"}}
-CREATE = f"create_namespaced_config_map('default', {CONFIG_MAP})"
+CREATE = f"client.CoreV1Api().create_namespaced_config_map('default', {CONFIG_MAP})"
 APPLY = (
-    f"patch_namespaced_config_map('a', 'default', {CONFIG_MAP}, field_manager='robot',"
+    f"client.CoreV1Api().patch_namespaced_config_map('a', 'default', {CONFIG_MAP}, field_manager='robot',"
     " _content_type='application/apply-patch+yaml')"
 )
-
-
-@pytest.mark.parametrize(
-    ("call", "sufficient", "insufficient"),
-    [
-        pytest.param(CREATE, "verbs: [create]", "verbs: [create], resourceNames: [a]", id="create-has-no-name"),
-        pytest.param(APPLY, "verbs: [patch, create], resourceNames: [a]", "verbs: [patch]", id="apply-also-creates"),
-    ],
-)
-def test_role_check_authorizes_a_new_object_like_kubernetes(
-    suite: Suite, call: str, sufficient: str, insufficient: str
-) -> None:
-    """The outcomes are those of kube-apiserver 1.34."""
-    test = ROLE_CHECK.replace('list_namespaced_pod("default")', call).replace("[pods]", "[configmaps]")
-    suite.write(
-        test_sufficient=test.replace("verbs: [list]", sufficient),
-        test_insufficient=test.replace("verbs: [list]", insufficient),
-    )
-    result = suite.run()
-    result.assert_outcomes(passed=1, failed=1)
-    result.stdout.fnmatch_lines(["E *the Role does not allow *configmaps/a*", "FAILED test_insufficient.py*"])
-
-
-@pytest.mark.parametrize("group", ["system:authenticated", "system:serviceaccounts", "system:serviceaccounts:default"])
-def test_role_check_honors_a_binding_to_a_group_of_the_account(suite: Suite, group: str) -> None:
-    subject = "kind: ServiceAccount, name: robot, namespace: default"
-    suite.write(
-        test_own=ROLE_CHECK.replace(subject, f"kind: Group, name: '{group}'"),
-        test_other=ROLE_CHECK.replace(subject, "kind: Group, name: 'system:serviceaccounts:other'"),
-    )
-    result = suite.run()
-    result.assert_outcomes(passed=1, failed=1)
-    result.stdout.fnmatch_lines(["E *the Role does not allow list pods in default", "FAILED test_other.py*"])
-
-
-NAMESPACE = {"metadata": {"name": "default"}}
-REVIEW = {"spec": {"resourceAttributes": {"verb": "list", "resource": "pods"}}}
-REVIEW_OF_BOB = {"spec": {"user": "bob", **REVIEW["spec"]}}
-
-
-@pytest.mark.parametrize(
-    ("allowed", "refused"),
-    [
-        pytest.param(
-            f"client.AuthorizationV1Api().create_self_subject_access_review({REVIEW})",
-            f"client.AuthorizationV1Api().create_subject_access_review({REVIEW_OF_BOB})",
-            id="review-of-itself",
-        ),
-        pytest.param(
-            "client.CoreV1Api().read_namespace('default')",
-            "client.CoreV1Api().read_namespace('kube-system')",
-            id="own-namespace",
-        ),
-        pytest.param(
-            "client.CoreV1Api().patch_namespace('default', {})",
-            f"pytest.raises(client.ApiException, client.CoreV1Api().create_namespace, {NAMESPACE})",
-            id="create-has-no-namespace",
-        ),
-    ],
-)
-def test_role_check_authorizes_cluster_scoped_requests_like_kubernetes(
-    suite: Suite, allowed: str, refused: str
-) -> None:
-    """The outcomes are those of kube-apiserver 1.34."""
-    test = ROLE_CHECK.replace("resources: [pods], verbs: [list]", "resources: [namespaces], verbs: ['*']")
-    call = 'client.CoreV1Api().list_namespaced_pod("default")'
-    suite.write(test_allowed=test.replace(call, allowed), test_refused=test.replace(call, refused))
-    result = suite.run()
-    result.assert_outcomes(passed=1, failed=1)
-    result.stdout.fnmatch_lines(["E *the Role does not allow *", "FAILED test_refused.py*"])
-
-
 EXEC = """kube32.apply({
         "apiVersion": "v1", "kind": "Pod", "metadata": {"name": "web"},
         "spec": {"containers": [{"name": "web", "image": "busybox", "command": ["sleep", "3600"]}]},
@@ -154,20 +93,68 @@ EXEC = """kube32.apply({
     kube32.wait_for("pod/web", "condition=Ready")
     from kubernetes.stream import stream
     stream(client.CoreV1Api().connect_get_namespaced_pod_exec, "web", "default", command=["true"], stdout=True)"""
+NAMESPACE = {"metadata": {"name": "default"}}
+REVIEW = {"spec": {"resourceAttributes": {"verb": "list", "resource": "pods"}}}
+REVIEW_OF_BOB = {"spec": {"user": "bob", **REVIEW["spec"]}}
 
 
-def test_role_check_demands_create_for_an_exec_over_a_websocket(suite: Suite) -> None:
-    """Since 1.35, Kubernetes demands this by its feature gate AuthorizePodWebsocketUpgradeCreatePermission."""
-    test = ROLE_CHECK.replace('client.CoreV1Api().list_namespaced_pod("default")', EXEC).replace(
-        "[pods]", "[pods/exec]"
-    )
-    suite.write(
-        test_sufficient=test.replace("verbs: [list]", "verbs: [get, create]"),
-        test_insufficient=test.replace("verbs: [list]", "verbs: [get]"),
-    )
-    result = suite.run()
-    result.assert_outcomes(passed=1, failed=1)
-    result.stdout.fnmatch_lines(["E *the Role does not allow get pods/web/exec *`create`*", "FAILED test_insuff*"])
+def as_namespace_admin(call: str) -> str:
+    return build_role_check(call, "namespaces", "verbs: ['*']")
+
+
+# The outcomes are those of kube-apiserver 1.34, except for exec. Since 1.35, an exec over a WebSocket needs `create`,
+# by the feature gate AuthorizePodWebsocketUpgradeCreatePermission.
+ALLOWED_PROGRAMS = {
+    "create": build_role_check(CREATE, "configmaps", "verbs: [create]"),
+    "apply": build_role_check(APPLY, "configmaps", "verbs: [patch, create], resourceNames: [a]"),
+    "exec": build_role_check(EXEC, "pods/exec", "verbs: [get, create]"),
+    "group_of_all_users": bind_role_to_group("system:authenticated"),
+    "group_of_all_accounts": bind_role_to_group("system:serviceaccounts"),
+    "group_of_own_namespace": bind_role_to_group("system:serviceaccounts:default"),
+    "review_of_itself": as_namespace_admin(f"client.AuthorizationV1Api().create_self_subject_access_review({REVIEW})"),
+    "read_own_namespace": as_namespace_admin("client.CoreV1Api().read_namespace('default')"),
+    "patch_own_namespace": as_namespace_admin("client.CoreV1Api().patch_namespace('default', {})"),
+}
+# Each has a pattern for the request that the example must name.
+REFUSED_PROGRAMS = {
+    "create_has_no_name": (
+        build_role_check(CREATE, "configmaps", "verbs: [create], resourceNames: [a]"),
+        "*configmaps/a*",
+    ),
+    "apply_also_creates": (build_role_check(APPLY, "configmaps", "verbs: [patch]"), "*configmaps/a*"),
+    "exec_also_creates": (build_role_check(EXEC, "pods/exec", "verbs: [get]"), "get pods/web/exec *`create`*"),
+    "group_of_other_namespace": (bind_role_to_group("system:serviceaccounts:other"), "list pods in default"),
+    "review_of_other_user": (
+        as_namespace_admin(f"client.AuthorizationV1Api().create_subject_access_review({REVIEW_OF_BOB})"),
+        "create subjectaccessreviews*",
+    ),
+    "read_other_namespace": (
+        as_namespace_admin("client.CoreV1Api().read_namespace('kube-system')"),
+        "get namespaces/kube-system*",
+    ),
+    "create_has_no_namespace": (
+        as_namespace_admin(f"pytest.raises(client.ApiException, client.CoreV1Api().create_namespace, {NAMESPACE})"),
+        "create namespaces/default*",
+    ),
+}
+
+
+@pytest.fixture(scope="module")
+def role_checks(tmp_path_factory: pytest.TempPathFactory) -> SharedRun:
+    sources = ALLOWED_PROGRAMS | {name: source for name, (source, _) in REFUSED_PROGRAMS.items()}
+    return run_together(tmp_path_factory, {f"test_{name}": source for name, source in sources.items()})
+
+
+@pytest.mark.parametrize("name", ALLOWED_PROGRAMS)
+def test_role_check_passes_what_kubernetes_allows(role_checks: SharedRun, name: str) -> None:
+    role_checks[f"test_{name}::test_role_allows_each_request"].assert_outcome("passed")
+
+
+@pytest.mark.parametrize("name", REFUSED_PROGRAMS)
+def test_role_check_fails_what_kubernetes_refuses(role_checks: SharedRun, name: str) -> None:
+    _, request = REFUSED_PROGRAMS[name]
+    case = role_checks[f"test_{name}::test_role_allows_each_request"]
+    case.assert_outcome("failed", f"E *the Role does not allow {request}")
 
 
 def test_unittest_recipe_stops_in_set_up_without_pytest() -> None:
