@@ -143,5 +143,6 @@ declare namespace Sim {
     problems?: string[];
     warnings?: string[];
     workloads?: WorkloadOutcome[];
+    cronJobs?: string[];
   }
 }

@@ -141,6 +141,9 @@ def build_definitions() -> dict[str, JsonObject]:
                 "placements": placements,
                 "problems": describe_string_array("Why the answer is no. Omitted if it is yes."),
                 "workloads": workloads,
+                "cronJobs": describe_string_array(
+                    "The new or changed CronJobs, as NAMESPACE/NAME, of which a run would be placed and start."
+                ),
                 "warnings": warnings,
             },
         ),

@@ -69,14 +69,15 @@ export class Preview {
     try {
       /** @type {{status: Sim.Preview}} */
       const { status } = await this.api.request("POST", this.api.collectionPath(PREVIEWS), { body, signal });
-      const { placements = [], problems = [], workloads = [], warnings = [] } = status;
+      const { placements = [], problems = [], workloads = [], cronJobs = [], warnings = [] } = status;
       const caveats = warnings.filter((warning) => !problems.includes(warning));
-      const answer = describeAnswer(problems, placements, workloads);
+      const answer = describeAnswer(status);
       const isQualified = !problems.length && caveats.length > 0;
       const tone = problems.length ? "error" : "good";
       this.showResult(isQualified ? `${answer} But see ${pluralize(caveats.length, "warning")}:` : answer, isQualified ? "warning" : tone, [
         ...caveats.map((warning) => h("p", { class: "callout" }, warning)),
         ...workloads.map(({ namespace, name, message }) => h("p", {}, `${name} in ${namespace}: ${message}`)),
+        ...cronJobs.map((key) => h("p", {}, `CronJob ${key}: a run would be placed and start`)),
         ...placements.map(placement),
       ]);
     } catch (error) {
@@ -106,13 +107,12 @@ function drawLineNumbers() {
 
 /**
  * The server's `problems` alone decide between yes and no, as they do for the `preview` command.
- * @param {string[]} problems
- * @param {Sim.Placement[]} placements
- * @param {Sim.WorkloadOutcome[]} workloads
+ * @param {Sim.Preview} status
  */
-function describeAnswer(problems, placements, workloads) {
+function describeAnswer({ problems = [], placements = [], workloads = [], cronJobs = [] }) {
   if (problems.length) return `No: ${problems.join(";\n")}.`;
   if (placements.length) return `Yes: ${pluralize(placements.length, "pod")} would be placed and start. Nothing was created.`;
+  if (cronJobs.length) return `Yes: ${pluralize(cronJobs.length, "CronJob")} would run. Nothing was created.`;
   return workloads.some(({ deleted }) => deleted.length) ? "Yes: pods would only be deleted." : "Yes: no pod would change.";
 }
 

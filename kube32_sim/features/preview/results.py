@@ -183,6 +183,7 @@ class Prediction:
         failures: Problems that neither a placement nor an outcome shows, such as a hook that cannot run.
         implied_failures: Further problems, which are not printed because a pod without a node may be their cause.
         quota_rejections: Number of `rejections` that are due to an exceeded ResourceQuota.
+        passed_runs: The CronJobs of which one run was tried without a problem. Its pods are not among the `placements`.
     """
 
     placements: Sequence[Placement]
@@ -192,6 +193,7 @@ class Prediction:
     failures: Sequence[str] = ()
     implied_failures: Sequence[str] = ()
     quota_rejections: int = 0
+    passed_runs: Sequence[Workload] = ()
 
     def list_failing_pods(self) -> list[str]:
         """Return `namespace/name` of each pod that would not run on the node that it is given, if any."""

@@ -117,6 +117,15 @@ def test_yes_with_warnings_does_not_look_clean(browser: Browser, server: Server)
     assert browser.text("#preview-status").endswith("But see 1 warning:")
 
 
+def test_preview_of_a_lone_cron_job_says_that_it_would_run(browser: Browser, server: Server) -> None:
+    cron_job = {"apiVersion": "batch/v1", "kind": "CronJob", "metadata": {"name": "new"}}
+    open_page(browser, server.url)
+    browser.type("#manifest", json.dumps(cron_job | {"spec": build_cron_spec("true")}))
+    browser.click("#preview-form button")
+    wait_for_text(browser, "#preview-status", "Yes: 1 CronJob would run.")
+    assert "CronJob default/new" in browser.text("#placements")
+
+
 @pytest.mark.parametrize("width", [390, 961, 1100, 1280])
 def test_header_cuts_no_text_while_disconnected(browser: Browser, server: Server, width: int) -> None:
     resize(browser, width)

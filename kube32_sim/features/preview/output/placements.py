@@ -23,13 +23,12 @@ def render(prediction: Prediction, profile: str, output: str) -> str:
     if output in ("json", "yaml"):
         return render_document(build_document(prediction, profile), output)
     placements = prediction.placements
-    outcomes = prediction.outcomes
-    blocks = [_format_summary(placements)] if placements or not outcomes else []
+    lines = [f"{outcome.name}: {_describe_outcome(outcome)}" for outcome in prediction.outcomes]
+    lines += (f"{cron_job.display_name}: a run would be placed and start" for cron_job in prediction.passed_runs)
+    blocks = [_format_summary(placements)] if placements or not lines else []
     if output == "wide":
         blocks += map(_format_details, placements)
-    blocks.append(
-        "\n".join(escape_unprintable(f"{outcome.name}: {_describe_outcome(outcome)}") for outcome in outcomes)
-    )
+    blocks.append("\n".join(map(escape_unprintable, lines)))
     return "\n\n".join(filter(None, blocks)) + "\n"
 
 
@@ -158,6 +157,8 @@ def build_document(prediction: Prediction, profile: str) -> JsonObject:
         status["problems"] = problems
     if prediction.outcomes:
         status["workloads"] = list(map(_serialize_outcome, prediction.outcomes))
+    if prediction.passed_runs:
+        status["cronJobs"] = [f"{cron_job.namespace}/{cron_job.name}" for cron_job in prediction.passed_runs]
     if warnings := [*map(str, prediction.rejections), *prediction.failures, *format_warnings(prediction.warnings)]:
         status["warnings"] = list(dict.fromkeys(warnings))
     return {

@@ -41,7 +41,7 @@ class CronJobCheck:
         self._earlier_specs = {stored.key: stored.get_object()["spec"] for stored in cluster.store.list(CRON_JOBS)}
 
     async def complete(self, prediction: Prediction) -> Prediction:
-        """Add the failures and warnings of the runs to the prediction of the manifests. The copy is not changed.
+        """Add the results and warnings of the runs to the prediction of the manifests. The copy is not changed.
 
         Raises:
             PreviewError: A run has more pods than a preview may create, or the scheduler does not support them.
@@ -53,16 +53,20 @@ class CronJobCheck:
         failures = list(prediction.failures)
         checked = {cron_job.key for cron_job in cron_jobs}
         warnings = Warnings(item for item in prediction.warnings if not _estimates_room_for(item, checked))
+        passed = []
         for cron_job in cron_jobs:
-            failures += await self._check(cron_job, warnings)
-        return replace(prediction, failures=failures, warnings=list(warnings))
+            workload = Workload(cron_job.namespace, f"CronJob/{cron_job.name}")
+            if cron_job.get_object()["spec"].get("suspend"):
+                warnings.add(Kind.NO_PODS, workload.display_name, reason="spec.suspend is true")
+            elif problems := await self._check(cron_job, warnings):
+                failures += problems
+            else:
+                passed.append(workload)
+        return replace(prediction, failures=failures, warnings=list(warnings), passed_runs=passed)
 
     async def _check(self, cron_job: StoredObject, warnings: Warnings) -> list[str]:
         """Return why a run of a CronJob would fail, and add to `warnings`."""
         name = f"CronJob/{cron_job.name}"
-        if cron_job.get_object()["spec"].get("suspend"):
-            warnings.add(Kind.NO_PODS, name, reason="spec.suspend is true")
-            return []
         running = [job for job in self._cluster.store.list(JOBS) if not find_finished_condition(job.get_object())]
         own = [job for job in running if cron_job.uid in job.owners]
         run = await self._try_run(cron_job, without_jobs=own)

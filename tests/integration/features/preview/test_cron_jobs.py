@@ -38,7 +38,12 @@ def test_cron_job_that_fits_no_node_is_a_no_with_the_reason(preview_files):
 def test_cron_job_that_fits_is_a_yes_without_pods_or_warnings(preview_files):
     result = preview_files([MACHINE], [cron_job()])
     assert result.exit_code == 0
-    assert status_of(result) == {"placements": []}
+    assert status_of(result) == {"placements": [], "cronJobs": ["default/backup"]}
+
+
+def test_table_names_a_cron_job_that_would_run(preview_files):
+    result = preview_files([MACHINE], [cron_job()], output="table")
+    assert result.stdout == "CronJob/backup: a run would be placed and start\n"
 
 
 @pytest.mark.parametrize(
