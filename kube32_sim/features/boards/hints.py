@@ -61,7 +61,7 @@ def explain_oversized_pod(
     if name == "memory" and overhead:
         size = f"{format_amount(name, amount - overhead)} plus {format_amount(name, overhead)} of overhead"
     remedy = f"for Linux nodes, start the simulator with {get_linux_option(scheduler)}"
-    if not traits.has_firmware or overhead or uses_hardware(spec):
+    if not traits.has_firmware or overhead or uses_hardware(spec) or _get_pinned_node(spec):
         remedy = f"ask for less, or {_describe_larger_board(spec)}"
     return (
         f"the nodes are ESP32 microcontrollers, and the {name} {field} of {size} "
@@ -69,15 +69,19 @@ def explain_oversized_pod(
     )
 
 
+def _get_pinned_node(spec: JsonObject) -> str | None:
+    name: str | None = spec.get("nodeName") or (spec.get("nodeSelector") or {}).get(HOSTNAME_LABEL)
+    return name
+
+
 def _describe_larger_board(spec: JsonObject) -> str:
     """Say how to get a larger board that a pod could use."""
-    selector = spec.get("nodeSelector") or {}
-    if pinned := spec.get("nodeName") or selector.get(HOSTNAME_LABEL):
+    if pinned := _get_pinned_node(spec):
         return f"make its node {pinned} a larger board with --nodes or --board-file"
     remedy = "add a larger board with --nodes or --board-file"
     if get_nested(spec, "affinity.nodeAffinity.requiredDuringSchedulingIgnoredDuringExecution"):
         return f"{remedy}, and let the pod's node affinity allow it"
-    return f"{remedy}, and let the pod's nodeSelector allow it" if selector else remedy
+    return f"{remedy}, and let the pod's nodeSelector allow it" if spec.get("nodeSelector") else remedy
 
 
 def collect_hints(

@@ -174,6 +174,13 @@ def test_advice_to_get_a_larger_board_respects_where_the_pod_may_run(constraint:
     assert remedy in status["hints"][0]
 
 
+def test_pod_that_is_pinned_to_a_board_is_not_advised_linux_nodes() -> None:
+    pin = {"nodeSelector": {"kubernetes.io/hostname": "esp32-node-01"}}
+    with Cluster(clock="virtual") as cluster:
+        status = run_pod(cluster, with_container(resources={"requests": {"memory": "4Mi"}}) | pin, seconds=5)
+    assert "make its node esp32-node-01 a larger board" in status["hints"][0]
+
+
 def test_cron_job_has_only_the_problems_of_its_latest_run(cluster: Kube32) -> None:
     def run(script: str, seconds: int) -> JsonObject:
         template = {"spec": with_container(command=["sh", "-c", script]) | {"restartPolicy": "Never"}}
