@@ -392,11 +392,12 @@ def check_explain(scenario: Scenario) -> Verdict | None:
     name = get_workload_name(names[0])
     if status["fits"]:
         return "wrong yes" if unready[name] else "yes"
-    if placements:
+    remedies = [[change] for change in status["changes"]] or list(filter(None, [status["pair"]]))
+    if placements and remedies:
         # The workload may have won a race here that it lost in the preview. The user sees only the preview's result.
+        # Without a remedy, the true count stands, or that win would be credited to the node that is added below.
         shown = sum(get_workload_name(item["pod"]) == name for item in placements if item["node"])
         ready[name] = min(ready[name], shown)
-    remedies = [[change] for change in status["changes"]] or list(filter(None, [status["pair"]]))
     if remedies:
         return "yes" if all(remedy_holds(scenario, name, item, ready, unready) for item in remedies) else "wrong yes"
     node_type = scenario.nodes[0]["metadata"]["annotations"][RUNS_AS]
