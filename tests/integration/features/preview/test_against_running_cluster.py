@@ -158,6 +158,21 @@ def test_check_of_containers_does_not_give_a_named_pin_to_a_replica_that_it_skip
     assert result.exit_code == 0
 
 
+@pytest.mark.parametrize("unit", ["esp32.io/adc", "esp32.io/i2c"])
+def test_check_of_containers_does_not_give_the_pins_of_a_channel_or_bus_to_another_pod(preview, unit):
+    def build_sensor(memory):
+        sensor = as_deployment(named_pod("sensor", containers=claiming({unit: "1", "memory": memory})))
+        return sensor | {"spec": sensor["spec"] | {"strategy": {"type": "Recreate"}}}
+
+    any_pins = workload("any", 1, containers=claiming({"esp32.io/gpio": "20"}))
+    with run_cluster({"nodes": 1, "board": "generic", "firmware": "0.2"}, build_sensor("8Ki")) as cluster:
+        apply(cluster, any_pins)
+        result = preview(cluster, [build_sensor("9Ki")])
+        apply(cluster, build_sensor("9Ki"))
+        assert list_unready(cluster) == []
+    assert result.exit_code == 0, result.stderr
+
+
 def test_check_of_containers_does_not_give_a_named_pin_to_an_existing_pod(preview):
     def build_led(memory):
         return as_deployment(named_pod("led", containers=claiming({"esp32.io/gpio-4": "1", "memory": memory})))
