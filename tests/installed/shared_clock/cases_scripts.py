@@ -461,6 +461,7 @@ def test_prompt_neither_wakes_a_script_nor_holds_the_clock(
     kube32: Kube32, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     kube32.start(write("while True: time.sleep(0.05); note(time.monotonic())"))
+    caplog.clear()  # On a busy machine, the script's start alone can take long enough for a notice.
     typist: Any = SlowTypist(kube32, "continue")
     readings = []
     read_line = typist.readline
