@@ -196,7 +196,9 @@ CORRECT_TESTS = [
     'kube32.create(SERVICE); remove(kube32, "service/web"); kube32.wait_for("endpoints/web", "delete")',
     'kube32.events("pod/later"); run(kube32, "later")',
     'kube32.events("namespace/shop"); kube32.close()',
-    'name = remove_by_owner(kube32); kube32.advance("3h"); kube32.wait_for(f"pod/{name}", "delete")',
+    # Boards have no garbage collector, so this is correct only on Kubernetes.
+    'linux = kube32_factory(profile="kubernetes"); run(linux, "web"); name = remove_by_owner(linux)\n'
+    'linux.advance("3h"); linux.wait_for(f"pod/{name}", "delete")',
     'remove(kube32, "namespace/shop"); kube32.list("pods", namespace="shop")',
     'remove(kube32, "event/" + kube32.events()[0]["metadata"]["name"])',
     'send(kube32, "lab/pods/a"); kube32.clear_requests(); kube32.events("pod/a", namespace="lab")',
