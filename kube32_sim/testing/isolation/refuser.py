@@ -11,8 +11,8 @@ import _socket
 import os
 from _socket import socket as RawSocket  # noqa: N812 - Tests, the guard and the shared clock patch `socket.socket`.
 from _thread import RLock, _ThreadHandle, get_native_id, start_joinable_thread
-from collections.abc import Callable
-from contextlib import closing, suppress
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager, suppress
 from json import dumps
 from select import select
 from socket import socket, socketpair
@@ -41,6 +41,19 @@ def build_refusal(reason: str) -> bytes:
         f'HTTP/1.1 503 {text}\r\nWarning: 299 - "{text}"\r\nContent-Type: application/json\r\n'
         f"Content-Length: {len(body)}\r\nConnection: close\r\n\r\n{body}"
     ).encode()
+
+
+@contextmanager
+def _block_signals() -> Iterator[None]:
+    if IS_WINDOWS:
+        yield
+        return
+    previous = _signal.pthread_sigmask(_signal.SIG_BLOCK, ())
+    try:
+        _signal.pthread_sigmask(_signal.SIG_BLOCK, _signal.valid_signals())  # This can raise KeyboardInterrupt.
+        yield
+    finally:
+        _signal.pthread_sigmask(_signal.SIG_SETMASK, previous)
 
 
 class Refuser:
@@ -72,7 +85,10 @@ class Refuser:
     def start(self) -> None:
         with self._lock:
             if self._thread is None and not self._is_closed:
-                self._thread = start_joinable_thread(self._run)
+                # A test may block a signal in all of its own threads, in order to wait for it. The new thread inherits
+                # this mask. If it set the mask itself, it could take that signal first, and so end the process.
+                with _block_signals():
+                    self._thread = start_joinable_thread(self._run)
 
     def close(self) -> None:
         """Stop for good, and leave the listener open."""
@@ -104,8 +120,6 @@ class Refuser:
 
     def _run(self) -> None:
         self._native_id = get_native_id()
-        if not IS_WINDOWS:  # A test may block a signal in all of its own threads, in order to wait for it.
-            _signal.pthread_sigmask(_signal.SIG_BLOCK, _signal.valid_signals())
         with suppress(OSError, ValueError):  # A test may have closed all file descriptors.
             while self._stop_receiver not in select([self._stop_receiver, self._listener], [], [])[0]:
                 with suppress(OSError):  # The client has left or is silent.
