@@ -17,6 +17,7 @@ from kube32_sim.apiserver.endpoints import port_forward, spdy
 from kube32_sim.apiserver.endpoints.port_forward import TUNNEL_PROTOCOL
 from tests.support import local_programs, objects
 from tests.support.kubectl import Kubectl
+from tests.support.ports import reserve_port
 from tests.support.spdy import SpdyClient, control_frame
 from tests.support.waiting import WAIT_TIMEOUT, until
 
@@ -58,7 +59,7 @@ time.sleep(600)
 KR8S = """
 import sys, httpx, kr8s
 (pod, *_) = kr8s.api(kubeconfig=sys.argv[1]).get("pods")
-with pod.portforward(8080, local_port=None) as port:
+with pod.portforward(8080, local_port=int(sys.argv[2])) as port:
     print(httpx.get(f"http://127.0.0.1:{port}", trust_env=False).text, end="")
 """
 
@@ -193,7 +194,8 @@ def test_official_client_gets_a_socket_for_each_port(site, tmp_path):
 
 def test_kr8s_forwards_a_port(site, tmp_path):
     # It has its own process, because kr8s keeps its connections open.
-    command = [sys.executable, "-c", KR8S, str(tmp_path / "kubeconfig")]
+    # Left to itself, it would pick a port at random, which another test's connection may be using.
+    command = [sys.executable, "-c", KR8S, str(tmp_path / "kubeconfig"), str(reserve_port())]
     assert subprocess.check_output(command, text=True, timeout=WAIT_TIMEOUT) == "fine\n"
 
 
