@@ -2,6 +2,8 @@
 
 from collections.abc import Iterable, Iterator, Sequence
 
+from kube32_controllers.common.util.daemons import get_pinned_node
+
 from kube32_sim.apimachinery.group_resources import NODES
 from kube32_sim.apimachinery.leniency import BOARD_DOMAINS
 from kube32_sim.apimachinery.meta import get_nested
@@ -14,7 +16,7 @@ from kube32_sim.kubelet.node.objects import format_amount
 from kube32_sim.kubelet.node_types import detect_node_type
 from kube32_sim.kubelet.state.rejection import INSUFFICIENT_MEMORY
 from kube32_sim.options import BASELINE, Firmware, Traits
-from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ResourceModel, get_scheduled_condition
+from kube32_sim.scheduler.cache import ResourceModel, get_scheduled_condition
 from kube32_sim.scheduler.kube32.model import compute_pod_request, index_amounts_by_name, read_node
 from kube32_sim.storage.interface import Store
 
@@ -61,7 +63,7 @@ def explain_oversized_pod(
     if name == "memory" and overhead:
         size = f"{format_amount(name, amount - overhead)} plus {format_amount(name, overhead)} of overhead"
     remedy = f"for Linux nodes, start the simulator with {get_linux_option(scheduler)}"
-    if not traits.has_firmware or overhead or uses_hardware(spec) or _get_pinned_node(spec):
+    if not traits.has_firmware or overhead or uses_hardware(spec) or get_pinned_node({"spec": spec}):
         remedy = f"ask for less, or {_describe_larger_board(spec)}"
     return (
         f"the nodes are ESP32 microcontrollers, and the {name} {field} of {size} "
@@ -69,14 +71,9 @@ def explain_oversized_pod(
     )
 
 
-def _get_pinned_node(spec: JsonObject) -> str | None:
-    name: str | None = spec.get("nodeName") or (spec.get("nodeSelector") or {}).get(HOSTNAME_LABEL)
-    return name
-
-
 def _describe_larger_board(spec: JsonObject) -> str:
     """Say how to get a larger board that a pod could use."""
-    if pinned := _get_pinned_node(spec):
+    if pinned := get_pinned_node({"spec": spec}):
         return f"make its node {pinned} a larger board with --nodes or --board-file"
     remedy = "add a larger board with --nodes or --board-file"
     if get_nested(spec, "affinity.nodeAffinity.requiredDuringSchedulingIgnoredDuringExecution"):

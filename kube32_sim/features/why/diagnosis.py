@@ -6,7 +6,7 @@ The diagnosis uses the pod, its node, its Events, its logs and what went wrong w
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from kube32_controllers.common.util.daemons import get_target_node
+from kube32_controllers.common.util.daemons import get_pinned_node
 from kube32_controllers.common.util.unbinding import is_daemon_pod
 
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes
@@ -352,11 +352,6 @@ def get_scheduling_message(pod: JsonObject) -> str | None:
     message: str = get_scheduled_condition(pod).get("message") or ""
     # kube-scheduler appends an internal error to the message of a pod that fails before any node is tried.
     return (message.removesuffix(" not found") if message.endswith(". not found") else message) or None
-
-
-def get_pinned_node(pod: JsonObject) -> str:
-    """Return the node that a pod is bound to, or that it selects by name as a DaemonSet's pod does, or ""."""
-    return get_target_node(pod) or _get_selected_hostname(pod)
 
 
 def _is_healthy_simulated_node(node: JsonObject) -> bool:

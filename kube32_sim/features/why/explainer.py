@@ -6,6 +6,7 @@ from functools import partial
 from itertools import filterfalse, islice
 
 from kube32_controllers.common.scheduler import Scheduler
+from kube32_controllers.common.util.daemons import get_pinned_node
 from kube32_controllers.common.util.unbinding import is_daemon_pod
 
 from kube32_sim.apimachinery import errors
@@ -33,7 +34,6 @@ from kube32_sim.features.why.diagnosis import (
     Problem,
     describe_finalizer_wait,
     describe_unmatched_selector,
-    get_pinned_node,
     get_scheduling_message,
     reports_first_container_ready,
 )

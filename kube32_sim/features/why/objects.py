@@ -2,6 +2,8 @@
 
 from collections.abc import Iterable, Iterator, Sequence
 
+from kube32_controllers.common.util.daemons import get_pinned_node
+
 from kube32_sim.apimachinery.group_resources import NODES, PODS
 from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_controller_of, get_event_time, get_name
 from kube32_sim.apimachinery.output.commands import Commands
@@ -14,7 +16,7 @@ from kube32_sim.apis.sim.annotations import FAULT, parse_fault
 from kube32_sim.apis.unreconciled_kinds import get_creation_warnings
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.features.why import firmware, services
-from kube32_sim.features.why.diagnosis import describe_finalizer_wait, get_pinned_node, join_details
+from kube32_sim.features.why.diagnosis import describe_finalizer_wait, join_details
 from kube32_sim.features.why.journal import format_taint
 from kube32_sim.features.why.reported_status import CONDITION_STATUSES
 from kube32_sim.kubelet.runtime.interface import is_wasm_container

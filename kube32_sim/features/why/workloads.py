@@ -3,7 +3,7 @@
 from collections import Counter
 from collections.abc import Iterator, Sequence
 
-from kube32_controllers.common.util.daemons import compute_max_unavailable
+from kube32_controllers.common.util.daemons import compute_max_unavailable, get_pinned_node
 from kube32_controllers.common.util.pod_control import resolve_int_or_percent
 from kube32_controllers.kube32.daemonset import find_matching_nodes
 from kube32_controllers.upstream.daemonset.pods import build_tolerations, match_nodes
@@ -15,7 +15,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.apis.core.pod.state import is_finished, is_ready, is_terminating
 from kube32_sim.apis.core.taints import is_tolerated
-from kube32_sim.features.why.diagnosis import describe_unmatched_selector, get_pinned_node
+from kube32_sim.features.why.diagnosis import describe_unmatched_selector
 from kube32_sim.features.why.journal import format_taint
 from kube32_sim.options import Traits, WorkloadRules
 from kube32_sim.storage.objects import StoredObject

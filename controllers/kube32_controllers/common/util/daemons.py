@@ -51,6 +51,11 @@ def get_node_pinned_by_hostname(pod: JsonObject) -> str:
     return str(pod["spec"].get("nodeSelector", {}).get(HOSTNAME_LABEL) or pod["spec"].get("nodeName", ""))
 
 
+def get_pinned_node(pod: JsonObject) -> str:
+    """Return the node that a pod is bound to, or that it selects by name in either of these ways, or ""."""
+    return get_target_node(pod) or get_node_pinned_by_hostname(pod)
+
+
 def pin_by_hostname(spec: JsonObject, node: str) -> None:
     """Restrict a pod spec to one node in a way that every scheduler honors, and leave the binding to the scheduler."""
     spec["nodeSelector"] = {**spec.get("nodeSelector", {}), HOSTNAME_LABEL: node}

@@ -153,8 +153,8 @@ def test_workload_leads_with_its_unbound_claim(cluster: Kube32) -> None:
     assert consequence.endswith("unbound immediate PersistentVolumeClaims.")
 
 
-def in_zone(zone: str) -> JsonObject:
-    term = {"matchExpressions": [{"key": "zone", "operator": "In", "values": [zone]}]}
+def require(field: str, key: str, value: str) -> JsonObject:
+    term = {field: [{"key": key, "operator": "In", "values": [value]}]}
     return {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}}
 
 
@@ -163,7 +163,8 @@ def in_zone(zone: str) -> JsonObject:
     [
         ({"nodeSelector": {"kubernetes.io/hostname": "esp32-node-01"}}, "make its node esp32-node-01 a larger board"),
         ({"nodeSelector": {"kube32.io/board": "generic"}}, "and let the pod's nodeSelector allow it"),
-        ({"affinity": in_zone("north")}, "and let the pod's node affinity allow it"),
+        ({"affinity": require("matchExpressions", "zone", "north")}, "and let the pod's node affinity allow it"),
+        ({"affinity": require("matchFields", "metadata.name", "esp32-node-01")}, "make its node esp32-node-01"),
     ],
 )
 def test_advice_to_get_a_larger_board_respects_where_the_pod_may_run(constraint: JsonObject, remedy: str) -> None:
