@@ -2,7 +2,7 @@
 
 import tempfile
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import orjson
@@ -19,7 +19,7 @@ from benchmarks.growth.objects import (
     build_template,
     build_workload,
 )
-from kube32_sim import Cluster
+from kube32_sim import ApiError, Cluster
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.testing import Kube32
 
@@ -180,6 +180,17 @@ def list_and_delete_in_strict_mode(run: Run) -> None:
                 send(kube32, "GET", path)
             for number in range(2 * run.size):
                 send(kube32, "DELETE", f"{CLAIMS}/data-app-{number}")
+
+
+@case("boards-refusals", STRICT_BOARDS, "boards")
+def create_pods_that_strict_mode_refuses(run: Run) -> None:
+    template = build_module_template()
+    template["spec"]["containers"][0]["livenessProbe"] = {"tcpSocket": {"port": 80}}
+    with run_boards(run, strict=True) as kube32, run.timed():
+        for number in range(10 * run.size):
+            with suppress(ApiError):
+                kube32.create(build_pod(f"app-{number}", template))
+        check(not kube32.list("pods"), "a pod was accepted")
 
 
 @case("boards-why", 12, "boards")
